@@ -67,9 +67,10 @@ def simulators(places: Places, port: int, env: Mapping[str, str]) -> Child:
 def prepare(env: Mapping[str, str], *, demo: bool, alone: bool = False, told: Path | None = None) -> Child:
     """Migrations, grants, shipped playbooks and, for a demo, its world. Repeating it changes nothing.
 
-    `alone`: no other machine can use this database, so keys that have changed were changed on purpose.
+    `alone`: no other machine can use this database, so keys that have changed were changed on purpose, and a data
+    directory that was moved or copied gets cookies of its own.
     """
-    options = [*(["--demo"] if demo else []), *(["--new-keys"] if alone else [])]
+    options = [*(["--demo"] if demo else []), *(["--alone"] if alone else [])]
     return Child("prepare", (PYTHON, "manage.py", "prepare", *options), env, output=told)
 
 

@@ -35,14 +35,14 @@ class Instance:
         kept = {name: value for name, value in os.environ.items() if name not in NOT_OURS}
         self.env = {**kept, **more}
         self.told = folder / "told.txt"
-        self.arguments = [str(ROOT / "bin" / command), "--port", str(self.port), "--data-dir", str(self.data)]
+        self.command = ROOT / "bin" / command
         self.start()
 
     def start(self) -> None:
         """Start it, for the first time or again."""
         with self.told.open("w") as told:
             self.process = subprocess.Popen(
-                self.arguments,
+                [self.command, "--port", str(self.port), "--data-dir", self.data],
                 env=self.env,
                 stdout=told,
                 stderr=subprocess.STDOUT,

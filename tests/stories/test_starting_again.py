@@ -1,4 +1,4 @@
-"""The demo of the other stories at its end: alone in its place, surviving a kill of everything, leaving nothing."""
+"""The demo of the other stories at its end: alone in its place, surviving a kill and a move, leaving nothing."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def pids(demo: Demo) -> list[int]:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="looks into /proc for what is left")
-def test_a_demo_survives_a_kill_of_everything_and_leaves_nothing(demo: Demo) -> None:
+def test_a_demo_survives_a_kill_of_everything_and_a_move_and_leaves_nothing(demo: Demo) -> None:
     data, port = str(demo.data), str(demo.port)
     assert f"http://localhost:{port}" in demo.told.read_text()
     eventually(lambda: "Ctrl-C stops it" in demo.told.read_text(), what="the last line of a start")
@@ -45,6 +45,7 @@ def test_a_demo_survives_a_kill_of_everything_and_leaves_nothing(demo: Demo) -> 
     for pid in before:
         eventually(lambda pid=pid: gone(pid), what=f"end of {pid}")
 
+    demo.data = demo.data.rename(demo.data.with_name("moved"))
     demo.start()
     demo.until_ready()
     assert httpx.get(f"{demo.url}/readyz", timeout=30).status_code == 200
@@ -55,5 +56,6 @@ def test_a_demo_survives_a_kill_of_everything_and_leaves_nothing(demo: Demo) -> 
     assert all(gone(pid) for pid in after)
     assert relatives(demo.data) == []
     assert not (demo.data / "instance.env").exists()
-    stopped = run(demo, "portal", "--data-dir", data, "dbshell", "--", "--tuples-only", "-c", "SELECT 6 * 7")
-    assert stopped.stdout.strip() == "42", stopped.stderr
+    frozen = "SELECT DISTINCT reason FROM deployments_freeze WHERE lifted_at IS NULL"
+    stopped = run(demo, "portal", "--data-dir", str(demo.data), "dbshell", "--", "--tuples-only", "-c", frozen)
+    assert "restored or taken over (another data directory" in stopped.stdout, stopped.stderr

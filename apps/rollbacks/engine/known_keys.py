@@ -60,12 +60,20 @@ def _compare(ours: Keys, known: KnownKeys, *, cookies: bool) -> None:
         )
 
 
-def renew() -> None:
-    """Let the keys of this process be the known ones, because somebody has changed them on purpose."""
+def renew(*, cookies: bool = False) -> None:
+    """Let the keys of this process be the known ones, because somebody has changed them on purpose.
+
+    `cookies`: their name as well, also where the keys are the same.
+    """
     try:
-        make_known()
+        make_known(cookies=cookies)
     except OtherKeys:
         KnownKeys.objects.filter(pk=1).update(**asdict(_ours()))
+
+
+def was_elsewhere() -> bool:
+    """Say whether the database was last used under another name, so from another data directory."""
+    return KnownKeys.objects.exclude(instance=settings.INSTANCE).exists()
 
 
 def differing(ours: Keys, known: Keys) -> list[str]:

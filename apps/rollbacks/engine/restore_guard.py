@@ -54,6 +54,13 @@ def hold_after_restore() -> bool:
     return is_compared
 
 
+def hold_as_copy(of: str) -> None:
+    """Hold everything in a database that is known to be a copy, which a worker might not tell from the original."""
+    if not Freeze.objects.active().filter(reason__startswith=REASON.partition("(")[0]).exists():
+        Ground.objects.update_or_create(pk=1, defaults={"stands_on": of})
+        hold_after_restore()
+
+
 def _cluster() -> str:
     """The cluster's identity, and its timeline, which grows with each recovery."""
     with connection.cursor() as cursor:

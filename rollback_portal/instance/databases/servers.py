@@ -89,8 +89,8 @@ class Servers:
             return None
         control = self._places.databases / "postgres" / "global" / "pg_control"
         identity = control.read_bytes()[:8].hex()  # the cluster's own identifier
-        said = [env.get(name, "") for name in ("PORTAL_MODE", "PORTAL_SIMULATORS_URL", "SECRET_KEY", "ENCRYPTION_KEYS")]
-        return preparation.fingerprint([identity, *said])
+        names = ("PORTAL_MODE", "PORTAL_INSTANCE", "PORTAL_SIMULATORS_URL", "SECRET_KEY", "ENCRYPTION_KEYS")
+        return preparation.fingerprint([identity, *(env.get(name, "") for name in names)])
 
     def _socket_folder(self) -> Path:
         """Make a folder with a short and plain name: sockets have little room for theirs."""

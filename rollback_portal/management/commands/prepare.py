@@ -17,41 +17,47 @@ from apps.accounts.models import Organisation
 from apps.approvals.rules.standard_rules import give_rules
 from apps.demo import people
 from apps.playbooks.shipped import publish_shipped
-from apps.rollbacks.engine import known_keys
+from apps.rollbacks.engine import known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
 from rollback_portal.database_rights import grant
 from rollback_portal.direct_database import open_line, why_pooled
 
 
 class Command(BaseCommand):
-    """`prepare [--demo] [--new-keys]`: safe to repeat, also while an older version is running."""
+    """`prepare [--demo] [--new-keys] [--alone]`: safe to repeat, also while an older version is running."""
 
     help = "Migrate with the owner's role, give the application's role its rights, hand out playbooks and rules."
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Take --demo and --new-keys."""
+        """Take --demo, --new-keys and --alone."""
         parser.add_argument("--demo", action="store_true", help="make the demo's world as well")
         parser.add_argument(
             "--new-keys", action="store_true", help="SECRET_KEY or ENCRYPTION_KEYS were changed on purpose"
+        )
+        parser.add_argument(
+            "--alone", action="store_true", help="no other machine uses this database: take this one's keys and name"
         )
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Do it all, in this order."""
         owner = "owner" if "owner" in settings.DATABASES else "default"
+        alone, new_keys = options["alone"], options["alone"] or options["new_keys"]
         demand_direct()
         with one_after_another(owner):
             demand_known_version(owner)
             demand_the_same_kind(owner, demo=options["demo"])
-            demand_known_keys(owner, new=options["new_keys"])
-            self._prepare(owner, demo=options["demo"], new_keys=options["new_keys"])
+            demand_known_keys(owner, new=new_keys)
+            self._prepare(owner, demo=options["demo"], new_keys=new_keys, alone=alone)
 
-    def _prepare(self, owner: str, *, demo: bool, new_keys: bool) -> None:
+    def _prepare(self, owner: str, *, demo: bool, new_keys: bool, alone: bool) -> None:
         call_command("migrate", database=owner, interactive=False, verbosity=0)
         call_command("createcachetable", database=owner, verbosity=0)
         if owner == "owner":
             grant(owner)
+        if alone and known_keys.was_elsewhere():  # the original may have gone on, or still be running
+            restore_guard.hold_as_copy("another data directory")
         if new_keys:
-            known_keys.renew()
+            known_keys.renew(cookies=alone)
         self.stdout.write(f"PORTAL_INSTANCE={known_keys.make_known()}")  # a second machine takes the name over
         for organisation in Organisation.objects.all():
             publish_shipped(organisation)

@@ -16,9 +16,7 @@ from django.db import connection
 from apps.accounts.management.refusing import agreed
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people import erasure
-from apps.deployments.models import Freeze
-from apps.rollbacks.engine.restore_guard import REASON, hold_after_restore
-from apps.rollbacks.models import Ground
+from apps.rollbacks.engine.restore_guard import hold_as_copy
 from apps.timeline.answers import Refused
 from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event
@@ -45,10 +43,7 @@ class Command(BaseCommand):
         erased = erasure.erased_here()
         about = backup.restore(path)
         call_command("prepare", new_keys=True, stdout=StringIO())  # those of the copy may have been changed since
-        # Where the same server holds it again, a worker may not be able to tell that it is an older copy.
-        if not Freeze.objects.active().filter(reason__startswith=REASON.partition("(")[0]).exists():
-            Ground.objects.update_or_create(pk=1, defaults={"stands_on": f"a backup of {about.made_at}"})
-            hold_after_restore()
+        hold_as_copy(f"a backup of {about.made_at}")
         self.stdout.write(
             f"Restored as of {about.made_at}: {Organisation.objects.count()} organisations, {Event.objects.count()} "
             "entries of the record. The providers may be ahead of it, so rollbacks are frozen until somebody has "
