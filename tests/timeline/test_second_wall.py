@@ -58,13 +58,13 @@ def test_a_query_that_forgot_its_organisation_finds_only_ones_own(two: tuple[Inc
     assert Incident.objects.count() == 2
 
 
-def test_postgres_expects_many_rows_behind_it(db: None) -> None:
-    """Where it expected one in two hundred, it joined whole tables row by row: seconds for a page with 150 services."""
+def test_postgres_expects_nearly_all_rows_behind_it(db: None) -> None:
+    """What it expects too few is multiplied with each join, until reading all rows looks cheaper than an index."""
     rows = f"unnest(array_fill('{uuid4()}'::uuid, ARRAY[1000])) AS found (organisation_id)"
     with connection.cursor() as cursor:
         cursor.execute(f"EXPLAIN SELECT FROM {rows} WHERE {row_security.WITHIN}")
         (plan,) = cursor.fetchone()
-    assert int(re.search(r"rows=(\d+)", plan)[1]) >= 300
+    assert int(re.search(r"rows=(\d+)", plan)[1]) >= 990
 
 
 def test_nothing_is_written_for_another_organisation(two: tuple[Incident, Incident]) -> None:

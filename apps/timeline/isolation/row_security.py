@@ -20,9 +20,11 @@ from psycopg.pq import TransactionStatus
 
 SETTING = "app.organisation"
 POLICY = "organisation_wall"
-# One expression for reading and writing; an empty setting is no wall. Written as a comparison with the column alone,
-# the planner would believe that one row in two hundred is within, and join whole tables row by row.
-WITHIN = f"COALESCE(organisation_id = NULLIF(current_setting('{SETTING}', true), '')::uuid, true)"
+# One expression for reading and writing; an empty setting is no wall. Its outer words are for the planner, which
+# expects nearly everything to be “not null”. Of the comparison alone it would expect one row in two hundred, and of
+# COALESCE half the rows of each joined table; then it joins and sorts whole tables for the first page of a list.
+OURS = f"COALESCE(organisation_id = NULLIF(current_setting('{SETTING}', true), '')::uuid, true)"
+WITHIN = f"NULLIF({OURS}, false) IS NOT NULL"
 UNWALLED = f"""
 SELECT c.table_name::text FROM information_schema.columns c JOIN information_schema.tables t
     USING (table_schema, table_name)

@@ -1,0 +1,11 @@
+"""The second wall in words of which Postgres expects that nearly every row passes. They mean what they meant."""
+
+from django.db import migrations
+
+from apps.timeline.isolation.row_security import reword
+
+
+class Migration(migrations.Migration):
+    atomic = False  # one table at a time, so that a version that still runs is not locked out of all at once
+    dependencies = [("timeline", "0005_erased_names")]
+    operations = [migrations.RunPython(reword, migrations.RunPython.noop)]
