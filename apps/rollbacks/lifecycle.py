@@ -49,7 +49,7 @@ def vote(
     Where nobody has to agree there is no vote: whoever says yes starts it. Raises Stale when production has moved since
     the plan was made, besides what `questions.lifecycle.vote` raises.
     """
-    with transaction.atomic():
+    with transaction.atomic(), wake.before_all_else():
         rollback = lock_asked(rollback)
         if decision == "approve" and rollback.state == RollbackState.AWAITING_APPROVAL and is_stale(rollback):
             raise questions.Stale(MOVED, plan_hash=rollback.plan_hash, state=rollback.state)

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from queue import Empty, Queue
 from typing import Any
 from uuid import UUID
@@ -59,11 +62,32 @@ class Messenger:
 
 
 messenger = Messenger()
+_first: ContextVar[list[UUID] | None] = ContextVar("first", default=None)
 
 
 def wake(rollback: Rollback) -> None:
     """Send a hint once the transaction is committed."""
-    transaction.on_commit(lambda: messenger.take(rollback.pk))
+    if (hints := _first.get()) is not None:
+        hints.append(rollback.pk)
+    else:
+        transaction.on_commit(lambda: messenger.take(rollback.pk))
+
+
+@contextmanager
+def before_all_else() -> Iterator[None]:
+    """Let the hints of a block leave before whatever else it puts off until the commit, such as telling people."""
+    hints: list[UUID] = []
+
+    def send() -> None:
+        for rollback_id in hints:
+            messenger.take(rollback_id)
+
+    transaction.on_commit(send)
+    token = _first.set(hints)
+    try:
+        yield
+    finally:
+        _first.reset(token)
 
 
 def hint(rollback_id: UUID) -> bool:

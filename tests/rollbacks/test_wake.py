@@ -1,4 +1,4 @@
-"""With the broker away a hint is tried once, the others are dropped, and no process waits for them."""
+"""A hint leaves first. With the broker away it is tried once, the others are dropped, and no process waits for them."""
 
 import os
 import socket
@@ -6,8 +6,15 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
+from typing import Any
 
+import pytest
+
+from apps.approvals.events import GRANTED
+from apps.communications.notifications import dispatcher
+from apps.rollbacks import wake
 from rollback_portal.instance.places import ROOT
+from tests.rollbacks.conftest import ONLY_HOSTING
 
 MANY = 20
 SEND = f"""
@@ -72,3 +79,11 @@ def test_hints_behind_one_that_fails_are_dropped_untried(tmp_path: Path) -> None
     closes.close()
     assert process.returncode == 0
     assert closes.tries == 1
+
+
+def test_the_hint_of_the_last_vote_leaves_before_anybody_is_told(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    rollback, happened = stage.propose(ONLY_HOSTING), []
+    monkeypatch.setattr(wake.messenger, "take", happened.append)
+    monkeypatch.setitem(dispatcher.TOLD, GRANTED.name, lambda event: happened.append(event.kind))
+    stage.approve(rollback)
+    assert happened == [rollback.pk, GRANTED.name]
