@@ -106,3 +106,21 @@ def test_other_rights_change_the_seal(ada: Person, rae: Person) -> None:
     assert listing.seal_of(listing.everybody(ada.organisation)) != before
     with pytest.raises(Refused, match="Nothing was confirmed"):
         confirmation.confirm(ada.organisation, seen=before, by=ada)
+
+
+def test_a_long_list_is_read_page_by_page_and_confirmed_whole(ada: Person) -> None:
+    for number in range(21):
+        PersonFactory(organisation=ada.organisation, name=f"Reader {number:02d}", roles=["stakeholder"])
+    browser, program = sign_in(ada), Client(headers=TokenFactory(person=ada).header)
+    first = browser.get(PAGE)
+    assert "Reader 18" in first.text
+    assert "Reader 19" not in first.text
+    assert "all 22 people, on every page, need" in first.text
+    assert "Reader 20" in browser.get(PAGE, {"page": 2}).text
+    assert "1 of 22 people" in browser.get(PAGE, {"find": "without a second factor"}).text
+
+    some = program.get(REVIEW, {"limit": 20}).json()
+    rest = program.get(REVIEW, {"after": some["next"]}).json()
+    assert ([one["name"] for one in rest["people"]], rest["next"]) == (["Reader 19", "Reader 20"], None)
+    assert some["seal"] == rest["seal"] == first.context["seal"]
+    assert len(confirmation.confirm(ada.organisation, seen=rest["seal"], by=ada).people) == 22

@@ -13,6 +13,7 @@ from apps.accounts import grants, lifecycle, rights
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding, Substitute
 from apps.accounts.permissions import may
 from apps.accounts.roles import changes
+from apps.accounts.roles.holders import holders_in
 from apps.accounts.roles.pages import overview, roles_of
 from apps.accounts.roles.unfilled import Need, held_roles
 from apps.approvals.models import Rule
@@ -180,7 +181,7 @@ def test_a_phone_number_is_ones_own_or_an_administrators_to_change(ada: Person, 
 
 
 def gaps_of(team: Organisation, *needs: Need) -> dict[str, list[str]]:
-    return {one.role.slug: one.gaps for one in held_roles(roles_of(team), needs) if one.gaps}
+    return {one.role.slug: one.gaps for one in held_roles(roles_of(team), holders_in(team.pk), needs) if one.gaps}
 
 
 def test_a_role_that_is_needed_and_nobody_holds_is_a_gap(team: Organisation, rae: Person) -> None:

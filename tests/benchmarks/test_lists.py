@@ -27,14 +27,15 @@ from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.timeline.log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
-from tests.benchmarks.pages import reached
+from tests.benchmarks.page_reader import reached
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
 FEW, MANY = 21, 42  # both are more than one page
 PAGES = (
     "/", "/services/", "/services/?find=service", "/playbooks/", "/matrix/", "/drills/", "/people/",
-    "/people/?find=person", "/routes/", "/signals/", "/status-page/", "/subscribers/", "/figures/?by=service",
+    "/people/?find=person", "/people/access/", "/routes/", "/signals/", "/status-page/", "/subscribers/",
+    "/figures/?by=service",
 )  # fmt: skip
 LISTS = ("services", "playbooks", "matrix", "drills/coming", "people", "routes", "watches", "subscribers")
 PLAYBOOK = """version: 1
@@ -104,7 +105,7 @@ def test_a_page_costs_the_same_however_much_there_is(db: None, nobody: str, monk
     )  # fmt: skip
     lists = [*PAGES, f"/rollbacks/advice/{incident.pk}/"]
     answers = [f"/api/v1/{name}?limit=20" for name in LISTS]
-    pages = {*lists, *reached(browser).values()}
+    pages = {*lists, *reached(browser, "/").values()}
 
     def all_costs() -> dict[str, tuple[int, int]]:
         costs(browser, lists), costs(program, answers)  # what is read once and kept

@@ -96,14 +96,14 @@ class Actor:
         queries: list[str] = []
         with transaction.atomic():
             try:
-                with connection.execute_wrapper(_noting(queries)):
+                with connection.execute_wrapper(noting(queries)):
                     answer = _send(route, path, body, query, headers)
             finally:
                 transaction.set_rollback(True)
         return _told(answer, path, queries)
 
 
-def _noting(queries: list[str]) -> Callable[..., Any]:
+def noting(queries: list[str]) -> Callable[..., Any]:
     """Note the text of each query: to log them whole, as Django does, takes about as long as to ask them."""
 
     def note(execute: Callable[..., Any], sql: Any, *more: Any) -> Any:

@@ -32,17 +32,22 @@ class Demand(rest_api.Body):
 
 
 @router.get("/access-review", response=dict, summary="Who has which access, and whether it was confirmed this quarter")
-def get_access_review(request: Request) -> dict[str, Any]:
-    """Every active person with roles, rights, last sign-in, second factors and tokens. Only for administrators."""
+def get_access_review(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
+    """The active people with roles, rights, last sign-in, second factors and tokens. Only for administrators.
+
+    `people` is one page of them, and `next` leads on; `seal` stands for all.
+    """
     may(rest_api.actor_of(request), ADMINISTER, request.organisation).or_refuse()
     found, standing = everybody(request.organisation), confirmation.standing(request.organisation)
+    page = rest_api.page_of_list(request, found, render=as_json)
     return {
         "quarter": standing.quarter,
         "confirmed": standing.confirmed,
         "overdue": standing.overdue or None,
         "newest": _review(standing.newest) if standing.newest else None,
         "seal": seal_of(found),
-        "people": [as_json(one) for one in found],
+        "people": page["items"],
+        "next": page["next"],
     }
 
 

@@ -10,14 +10,16 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any
+from uuid import UUID
 
 from allauth.mfa.models import Authenticator
-from django.db.models import Prefetch
+from django.db.models import Prefetch, QuerySet
 from django.utils import timezone
 
 from apps.accounts.demanded_factor import DECIDING
-from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding, Token
+from apps.accounts.models import Grant, Organisation, Person, Role, Token
 from apps.accounts.rights import DEEDS
+from apps.accounts.roles.holders import Holder, holders_in
 from apps.timeline.entries import moment
 
 LONG_AWAY = timedelta(days=90)
@@ -32,13 +34,22 @@ FACTORS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBA
 class Access:
     """What one person can reach, and by what. `rights` count in the whole organisation, `places` only there."""
 
-    person: Person
+    person: Holder
     roles: tuple[str, ...]
     rights: frozenset[str]
     places: tuple[tuple[str, str], ...]  # (place, right)
-    last_sign_in: datetime | None
     factors: tuple[str, ...]
     tokens: Sequence[Token]
+
+    @property
+    def pk(self) -> UUID:
+        """What a list of programs goes on from."""
+        return self.person.pk
+
+    @property
+    def last_sign_in(self) -> datetime | None:
+        """When they last signed in, if ever."""
+        return self.person.last_sign_in
 
     @property
     def decides(self) -> bool:
@@ -67,34 +78,22 @@ class Access:
 
 
 def everybody(organisation: Organisation) -> list[Access]:
-    """Return the access of every active person, by name. Six queries, however many people there are."""
-    living = Token.objects.filter(revoked_at=None).exclude(expires_at__lte=timezone.now()).order_by("created_at")
-    people = list(
-        Person.objects.filter(organisation=organisation, active=True)
-        .select_related("user")
-        .prefetch_related(Prefetch("tokens", living, "living_tokens"))
-        .order_by("name", "pk")
-    )
-    roles, factors = _roles_by_person(organisation), _factors_of(people)
-    return [_access(person, roles[person.pk], factors.get(person.user_id, ())) for person in people]
-
-
-def _roles_by_person(organisation: Organisation) -> Mapping[Any, Sequence[Role]]:
-    """Return who holds which roles, by name. Many hold the same, so each role is read once."""
+    """Return the access of every active person, by name. Five queries, however many people there are."""
+    people, tokens, factors = holders_in(organisation.pk), _tokens_in(organisation), _factors_in(organisation)
     grants = Grant.objects.select_related("service", "environment__service")
-    roles = Role.objects.filter(organisation=organisation).prefetch_related(Prefetch("grants", grants)).in_bulk()
-    holdings = RoleHolding.objects.filter(organisation=organisation).order_by("role__name")
-    found: dict[Any, list[Role]] = defaultdict(list)
-    for person, role in holdings.values_list("person", "role"):
-        if role in roles:  # else it was made just now
-            found[person].append(roles[role])
-    return found
+    rows = Role.objects.filter(organisation=organisation).prefetch_related(Prefetch("grants", grants, "given_in"))
+    roles = list(rows.order_by("name"))
+    held = {frozenset(person.role_ids) for person in people}  # many hold the same
+    given = {keys: _given_by([role for role in roles if role.pk in keys]) for keys in held}
+    return [
+        Access(one, *given[frozenset(one.role_ids)], factors.get(one.user_id, ()), tokens.get(one.pk, ()))
+        for one in people
+    ]
 
 
 def tokens_of_services(organisation: Organisation) -> list[Token]:
     """Return the tokens that act for nobody, the oldest first."""
-    rows = Token.objects.filter(organisation=organisation, person=None, revoked_at=None)
-    return list(rows.exclude(expires_at__lte=timezone.now()).order_by("created_at"))
+    return list(_living_tokens(organisation).filter(person=None))
 
 
 def as_json(access: Access) -> dict[str, Any]:
@@ -111,6 +110,11 @@ def as_json(access: Access) -> dict[str, Any]:
         "tokens": [_token_as_json(token) for token in access.tokens],
         "remarks": access.remarks,
     }
+
+
+def words_of(access: Access) -> str:
+    """Return the words by which somebody is found in the list."""
+    return " ".join((access.person.name, access.person.email, *access.roles, *access.remarks))
 
 
 def lines(found: Sequence[Access]) -> Iterator[dict[str, str]]:
@@ -136,22 +140,29 @@ def seal_of(found: Sequence[Access]) -> str:
     return hashlib.sha256(json.dumps(said).encode()).hexdigest()
 
 
-def _access(person: Any, roles: Sequence[Role], factors: tuple[str, ...]) -> Access:
-    places = sorted({(_place(grant), right) for role in roles for grant in role.grants.all() for right in grant.rights})
-    return Access(
-        person=person,
-        roles=tuple(role.name for role in roles),
-        rights=frozenset(right for role in roles for right in role.rights),
-        places=tuple(places),
-        last_sign_in=person.user.last_login if person.user else None,
-        factors=factors,
-        tokens=person.living_tokens,
-    )
+def _given_by(roles: Sequence[Any]) -> tuple[tuple[str, ...], frozenset[str], tuple[tuple[str, str], ...]]:
+    """Return the names of roles, what they may everywhere, and what in places."""
+    places = {(_place(grant), right) for role in roles for grant in role.given_in for right in grant.rights}
+    rights = frozenset(right for role in roles for right in role.rights)
+    return tuple(role.name for role in roles), rights, tuple(sorted(places))
 
 
-def _factors_of(people: Sequence[Person]) -> dict[Any, tuple[str, ...]]:
+def _living_tokens(organisation: Organisation) -> QuerySet[Token]:
+    rows = Token.objects.filter(organisation=organisation, revoked_at=None)
+    return rows.exclude(expires_at__lte=timezone.now()).order_by("created_at")
+
+
+def _tokens_in(organisation: Organisation) -> Mapping[Any, Sequence[Token]]:
+    found: dict[Any, list[Token]] = defaultdict(list)
+    for token in _living_tokens(organisation):
+        found[token.person_id].append(token)
+    return found
+
+
+def _factors_in(organisation: Organisation) -> Mapping[Any, tuple[str, ...]]:
     found: dict[Any, set[str]] = defaultdict(set)
-    rows = Authenticator.objects.filter(user__in=[person.user_id for person in people], type__in=FACTORS)
+    users = Person.objects.filter(organisation=organisation).values("user")
+    rows = Authenticator.objects.filter(user__in=users, type__in=FACTORS)
     for user, kind in rows.values_list("user", "type"):
         found[user].add(FACTORS[kind])
     return {user: tuple(sorted(names)) for user, names in found.items()}

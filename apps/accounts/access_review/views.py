@@ -14,7 +14,7 @@ from apps.accounts.controls import waiting_about
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
-from apps.accounts.rest_api import csv_answer
+from apps.accounts.rest_api import csv_answer, search_among
 from apps.accounts.rights import ADMINISTER
 
 
@@ -29,7 +29,7 @@ def show_review(request: Request) -> HttpResponse:
         return csv_answer(name, listing.COLUMNS, listing.lines(found), taken_by=request.person)
     newest = standing.newest
     context = {
-        "people": found,
+        "people": search_among(request, found, says=listing.words_of, one="person", many="people"),
         "services": listing.tokens_of_services(request.organisation),
         "seal": listing.seal_of(found),
         "standing": standing,

@@ -17,7 +17,7 @@ from apps.accounts.places import ENVIRONMENT, SERVICE
 from apps.accounts.requests import Request
 from apps.accounts.rights import DEEDS, SCOPED, SEE_INTERNAL
 from apps.accounts.roles import changes
-from apps.accounts.roles.as_json import person_as_json, role_as_json
+from apps.accounts.roles.as_json import person_as_json, role_as_json, with_people
 from apps.accounts.roles.pages import roles_of
 
 router = Router(tags=["people"])
@@ -99,7 +99,7 @@ class Roles(Schema):
 def list_roles(request: Request, listing: Query[rest_api.Listing]) -> dict[str, Any]:
     """By their slug. Only for those who see the inside."""
     may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
-    rows = roles_of(request.organisation)
+    rows = with_people(roles_of(request.organisation))
     return rest_api.page(request, rows, order="slug", render=lambda role: role_as_json(role, request.actor))
 
 
@@ -180,7 +180,7 @@ def set_contact(request: Request, id: str, body: Contact) -> dict[str, Any]:
 
 
 def _told(request: Request, slug: str) -> dict[str, Any]:
-    return role_as_json(rest_api.find(roles_of(request.organisation), request, slug=slug), request.actor)
+    return role_as_json(rest_api.find(with_people(roles_of(request.organisation)), request, slug=slug), request.actor)
 
 
 def _to_change(request: Request, slug: str) -> Role:

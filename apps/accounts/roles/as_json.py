@@ -5,9 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from django.conf import settings
+from django.contrib.postgres.aggregates import ArrayAgg
+from django.db.models import Q, QuerySet, TextField
+from django.db.models.functions import Cast
 from django.urls import reverse
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, Role
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import sees
@@ -29,8 +32,15 @@ def person_as_json(person: Person, viewer: Any) -> dict[str, Any]:
     }
 
 
+def with_people(roles: QuerySet[Role]) -> QuerySet[Role]:
+    """Add to the roles of `pages.roles_of` the keys of those who hold them, by name."""
+    key = Cast("holdings__person", TextField())
+    held = ArrayAgg(key, filter=Q(holdings__person__active=True), order_by="holdings__person__name", default=[])
+    return roles.annotate(holder_ids=held)
+
+
 def role_as_json(role: Any, viewer: Any) -> dict[str, Any]:
-    """Return what programs see of a role of `role_pages.roles_of`; places that `viewer` does not see are left out."""
+    """Return what programs see of a role of `with_people`; places that `viewer` does not see are left out."""
     return {
         "id": str(role.pk),
         "slug": role.slug,
@@ -38,7 +48,7 @@ def role_as_json(role: Any, viewer: Any) -> dict[str, Any]:
         "duties": role.duties,
         "rights": role.rights,
         "grants": [_grant(grant) for grant in role.given_in if sees(viewer, grant)],
-        "people": [str(person.pk) for person in role.present],
+        "people": role.holder_ids,
         "substitutes": [str(one.person_id) for one in role.standing_in],
         "html_url": settings.BASE_URL + reverse("accounts:role", args=[role.slug]),
     }

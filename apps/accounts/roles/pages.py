@@ -10,21 +10,19 @@ from apps.accounts.controls import waiting_about
 from apps.accounts.models import Grant, Organisation, Person, Role, Substitute
 from apps.accounts.permissions import may
 from apps.accounts.rights import ADMINISTER, DEEDS
-from apps.accounts.roles.unfilled import held_roles, needs_of
+from apps.accounts.roles.holders import holders_in
+from apps.accounts.roles.unfilled import Held, held_roles, needs_of
 from apps.accounts.visibility import sees
 
 
 def roles_of(organisation: Organisation) -> QuerySet[Role]:
-    """Return the roles with their active holders (`present`), substitutes (`standing_in`) and grants, by name."""
-    shown = ("organisation", "name", "email", "phone", "active", "user__last_login")  # there may be hundreds of them
-    holders = Person.objects.filter(active=True).select_related("user").only(*shown).order_by("name")
+    """Return the roles with their substitutes (`standing_in`) and grants (`given_in`), by name."""
     substitutes = Substitute.objects.select_related("person__user").order_by("position")
     grants = Grant.objects.select_related("service", "environment__service")
     return (
         Role.objects.filter(organisation=organisation)
         .order_by("name")
         .prefetch_related(
-            Prefetch("people", holders, "present"),
             Prefetch("substitutes", substitutes, "standing_in"),
             Prefetch("grants", grants, "given_in"),
         )
@@ -33,7 +31,7 @@ def roles_of(organisation: Organisation) -> QuerySet[Role]:
 
 def overview(viewer: Person) -> dict[str, Any]:
     """Return every role that is held or needed, those that are neither, and every gap, in sentences."""
-    found = held_roles(roles_of(viewer.organisation), needs_of(viewer))
+    found = _every_role(viewer)
     return {
         "held": [one for one in found if one.holders or one.needed],
         "vacant": [one for one in found if not one.holders and not one.needed],
@@ -43,7 +41,7 @@ def overview(viewer: Person) -> dict[str, Any]:
 
 def role(shown: Role, viewer: Person) -> dict[str, Any]:
     """Return one role: who holds it, who stands in, and what it may, everywhere and in places."""
-    everybody = held_roles(roles_of(viewer.organisation), needs_of(viewer))
+    everybody = _every_role(viewer)
     found = next(one for one in everybody if one.role == shown)
     places: Any = found.role
     return {
@@ -53,6 +51,10 @@ def role(shown: Role, viewer: Person) -> dict[str, Any]:
         "may_administer": may(viewer, ADMINISTER),
         "waits": waiting_about(shown),
     }
+
+
+def _every_role(viewer: Person) -> list[Held]:
+    return held_roles(roles_of(viewer.organisation), holders_in(viewer.organisation_id), needs_of(viewer))
 
 
 def _deeds(rights: list[str]) -> list[str]:

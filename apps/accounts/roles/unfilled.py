@@ -5,12 +5,14 @@ The apps above say which roles they need; they register it in their `apps.py`.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from apps.accounts.models import Person, Role
 from apps.accounts.places import ANYWHERE, Place
+from apps.accounts.roles.holders import Holder
 from apps.accounts.visibility import sight_of
 
 
@@ -31,7 +33,7 @@ class Held:
     """One role with who holds it, who stands in, what needs it, and what is missing."""
 
     role: Role
-    holders: Sequence[Person]
+    holders: Sequence[Holder]
     substitutes: Sequence[Person]
     needed_by: Sequence[str]
     gaps: list[str] = field(default_factory=list)
@@ -57,43 +59,39 @@ def needs_of(viewer: Person) -> list[Need]:
     return [need for ask in _known for need in ask(viewer.organisation_id) if sight.holds(need.place)]
 
 
-def reachable(person: Person) -> bool:
-    """Return whether a person can be called, or has been here at least once."""
-    return bool(person.phone) or (person.user is not None and person.user.last_login is not None)
-
-
-def held_roles(roles: Iterable[Role], needs: Sequence[Need]) -> list[Held]:
-    """Return each role with its gaps. Roles come with `present` (active holders) and `standing_in` prefetched."""
+def held_roles(roles: Iterable[Role], people: Iterable[Holder], needs: Sequence[Need]) -> list[Held]:
+    """Return each role with its holders and its gaps. Roles come with `standing_in` prefetched."""
     by_slug = {role.slug: role for role in roles}
+    holding: dict[Any, list[Holder]] = defaultdict(list)
+    for person in people:
+        for role_id in person.role_ids:
+            holding[role_id].append(person)
+    filled = {slug for slug, role in by_slug.items() if holding[role.pk]}
     asking: dict[str, list[Need]] = {slug: [] for slug in by_slug}
     for need in needs:
         for slug in by_slug.keys() & need.roles:
             asking[slug].append(need)
-    return [_held(role, asking[slug], by_slug) for slug, role in by_slug.items()]
+    return [_held(role, holding[role.pk], asking[slug], filled) for slug, role in by_slug.items()]
 
 
-def _held(role: Any, needs: Sequence[Need], by_slug: dict[str, Any]) -> Held:
-    """Judge a role by the needs that name it."""
+def _held(role: Any, holders: Sequence[Holder], needs: Sequence[Need], filled: set[str]) -> Held:
+    """Judge a role by the needs that name it; `filled` are the roles that anybody holds."""
     why = sorted({need.why for need in needs})
     substitutes = [one.person for one in role.standing_in if one.person.active]
-    found = Held(role, role.present, substitutes, why)
+    found = Held(role, holders, substitutes, why)
     alone = [need.why for need in needs if need.roles == (role.slug,)]
-    empty = [need.why for need in needs if not _anybody(need, by_slug)]
-    if not role.present and empty:
+    empty = [need.why for need in needs if filled.isdisjoint(need.roles)]
+    if empty:
         found.gaps.append(f"Nobody holds it, and {_some(empty)} {'needs' if len(set(empty)) == 1 else 'need'} it.")
-    if len(role.present) == 1 and not substitutes and alone:
-        found.gaps.append(f"{role.present[0].name} holds it alone, with nobody named to stand in.")
+    if len(holders) == 1 and not substitutes and alone:
+        found.gaps.append(f"{holders[0].name} holds it alone, with nobody named to stand in.")
     if why:
         found.gaps += [
             f"{person.name} cannot be reached: no phone number, and never signed in."
-            for person in role.present
-            if not reachable(person)
+            for person in holders
+            if not person.is_reachable
         ]
     return found
-
-
-def _anybody(need: Need, by_slug: dict[str, Any]) -> bool:
-    return any(by_slug[slug].present for slug in need.roles if slug in by_slug)
 
 
 def _some(names: Sequence[str]) -> str:
