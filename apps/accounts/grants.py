@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from django.contrib.auth.models import Group, Permission
-from django.contrib.contenttypes.models import ContentType
-from django.db.models import Q
+from django.contrib.auth.models import Group
+from django.db import connection
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding
@@ -19,8 +18,16 @@ from apps.timeline.answers import Forbidden
 
 Wanted = tuple[str, str, str]  # "app.model", the id of the thing, the right
 
-
-KINDS = (ORGANISATION, SERVICE, ENVIRONMENT)
+# A new organisation needs a hundred and fifty of them, which as objects took longer than all else that it is made of.
+# A right without a permission is refused by the table.
+PERMIT = """
+    INSERT INTO guardian_groupobjectpermission (group_id, content_type_id, object_pk, permission_id)
+    SELECT wanted.group_id, kind.id, wanted.thing, permission.id
+      FROM unnest(%s::integer[], %s::text[], %s::text[], %s::text[]) AS wanted (group_id, kind, thing, codename)
+      LEFT JOIN django_content_type AS kind ON kind.app_label || '.' || kind.model = wanted.kind
+      LEFT JOIN auth_permission AS permission
+        ON (permission.content_type_id, permission.codename) = (kind.id, wanted.codename)
+"""
 
 
 def make_standard_roles(organisation: Organisation) -> list[Role]:
@@ -90,19 +97,9 @@ def _spelt(row: Any) -> Wanted:
 def _permit(missing: list[tuple[Any, Wanted]]) -> None:
     if not missing:
         return
-    kinds = {each: ContentType.objects.get_by_natural_key(*each.split(".")) for each in KINDS}
-    of_kinds = Q(content_type__in=kinds.values())
-    known = Permission.objects.filter(of_kinds).order_by().values_list("content_type_id", "codename", "pk")
-    permissions = {(kind, right): key for kind, right, key in known}
-    GroupObjectPermission.objects.bulk_create(
-        GroupObjectPermission(
-            group_id=group,
-            permission_id=permissions[kinds[kind].pk, right],
-            content_type_id=kinds[kind].pk,
-            object_pk=key,
-        )
-        for group, (kind, key, right) in missing
-    )
+    rows = [(group, *what) for group, what in missing]
+    with connection.cursor() as cursor:
+        cursor.execute(PERMIT, [list(column) for column in zip(*rows, strict=True)])
 
 
 def gained_by(role: Role) -> set[str]:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.db import connection
-from django.db.models import OuterRef, Subquery
 
-from apps.accounts.models import Organisation, Person, Role, RoleHolding
+from apps.accounts.models import Organisation, Person
 from apps.accounts.places import ENVIRONMENT, SERVICE, Place, place_of
 from apps.accounts.rights import DEEDS, EVERY, SCOPED, SEE_INTERNAL
 from apps.timeline.answers import YES, Answer, no
@@ -15,7 +14,7 @@ from apps.timeline.log import SYSTEM
 
 ORGANISATION = "accounts.organisation"
 Granted = dict[tuple[str, str], frozenset[str]]  # ("app.model", its id): rights
-# Every request asks this. It is written out because Django would take longer to write it than Postgres to answer.
+# Every request asks these. They are written out: Django would take longer to write them than Postgres to answer.
 GRANTED = """
     SELECT kind.app_label || '.' || kind.model, given.object_pk, array_agg(permission.codename)
       FROM accounts_roleholding AS holding
@@ -28,6 +27,25 @@ GRANTED = """
      WHERE holding.person_id = %s AND account.id = %s AND account.is_active
   GROUP BY 1, 2
 """
+ROLES = """
+    SELECT role.slug, role.name, role.rights,
+           ARRAY(SELECT unnest(given.rights) || ' ' || coalesce(given.environment_id, given.service_id)
+                   FROM accounts_grant AS given WHERE given.role_id = role.id),
+           (SELECT min(person.name) FROM accounts_roleholding AS holding
+              JOIN accounts_person AS person ON person.id = holding.person_id AND person.active
+             WHERE holding.role_id = role.id)
+      FROM accounts_role AS role WHERE role.organisation_id = %s ORDER BY role.name
+"""
+
+
+class RoleRights(NamedTuple):
+    """What a role may everywhere, what in places (“right id-of-the-place”), and the first by name who holds it."""
+
+    slug: str
+    name: str
+    rights: list[str]
+    in_places: list[str]
+    holder: str | None
 
 
 def may(person: Any, right: str, thing: Any = None) -> Answer:
@@ -35,7 +53,7 @@ def may(person: Any, right: str, thing: Any = None) -> Answer:
 
     A right counts where it was given: in the whole organisation, in the service of `thing`, or in its
     environment. Costs one query for each person object, however many things are asked about; the first refusal
-    costs two more, because it names somebody who could. Raises KeyError for a right that does not exist.
+    costs one more, because it names somebody who could. Raises KeyError for a right that does not exist.
     """
     deed = DEEDS[right]
     if person is SYSTEM:
@@ -81,8 +99,8 @@ def places_with(person: Person, right: str) -> tuple[frozenset[str], frozenset[s
     return services, environments
 
 
-def roles_that_may(organisation_id: Any, right: str, thing: Any = None) -> list[Role]:
-    """Return the roles that have `right`, in the whole organisation or where `thing` is, by name. Two queries."""
+def roles_that_may(organisation_id: Any, right: str, thing: Any = None) -> list[RoleRights]:
+    """Return the roles that have `right`, in the whole organisation or where `thing` is, by name. One query."""
     return [role for role in _roles_of(organisation_id) if _role_may(role, right, place_of(thing))]
 
 
@@ -121,7 +139,7 @@ def _refusal(person: Any, right: str, deed: str, place: Place) -> str:
     return f"You do not have permission to {deed}. {_who_could(roles, right, place)}"
 
 
-def _who_could(roles: list[Any], right: str, place: Place) -> str:
+def _who_could(roles: list[RoleRights], right: str, place: Place) -> str:
     """Name somebody who may do it, in the role with the fewest other rights: they are the nearest to the work."""
     could = [role for role in roles if role.holder and _role_may(role, right, place)]
     if not could:
@@ -130,15 +148,14 @@ def _who_could(roles: list[Any], right: str, place: Place) -> str:
     return f"Ask {role.holder} ({role.name})."
 
 
-def _roles_of(organisation_id: Any) -> list[Role]:
-    """Return the roles with what they were given, and one active `holder` of each by name."""
-    held = RoleHolding.objects.filter(role=OuterRef("pk"), person__active=True).order_by("person__name")
-    rows = Role.objects.filter(organisation_id=organisation_id).prefetch_related("grants")
-    return list(rows.annotate(holder=Subquery(held.values("person__name")[:1])).order_by("name"))
+def _roles_of(organisation_id: Any) -> list[RoleRights]:
+    with connection.cursor() as cursor:
+        cursor.execute(ROLES, [organisation_id])
+        return list(map(RoleRights._make, cursor.fetchall()))
 
 
-def _role_may(role: Role, right: str, place: Place) -> bool:
+def _role_may(role: RoleRights, right: str, place: Place) -> bool:
     if right in role.rights:
         return True
-    places = {(grant.service_id, grant.environment_id) for grant in role.grants.all() if right in grant.rights}
-    return right in SCOPED and bool(places & {(place.service, None), (None, place.environment)} - {(None, None)})
+    here = {f"{right} {key}" for key in (place.service, place.environment) if key}
+    return right in SCOPED and not here.isdisjoint(role.in_places)

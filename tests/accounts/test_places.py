@@ -126,7 +126,7 @@ def test_a_hundred_things_cost_as_much_as_one(
     cleo = afresh(cleo)
     with django_assert_num_queries(1):
         assert may(cleo, rights.PROPOSE, things[0])
-    with django_assert_num_queries(2):  # the first refusal reads the roles
+    with django_assert_num_queries(1):  # the first refusal reads the roles
         assert sum(bool(may(cleo, rights.PROPOSE, thing)) for thing in things) == 50
     with django_assert_num_queries(1):
         assert sum(sees(cleo, thing) for thing in things) == 50

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, TypeVar, cast
 
-from django.core.exceptions import ValidationError
+from django.core.exceptions import ObjectDoesNotExist, ValidationError
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 
@@ -46,6 +46,7 @@ def _lookup(things: type[Row] | QuerySet[Row], viewer: Any, named: dict[str, Any
         return None
     rows = things if isinstance(things, QuerySet) else things._default_manager.all()
     try:
-        return seen_by(rows.filter(**named), viewer).first()
-    except (ValidationError, ValueError):
+        rows = seen_by(rows.filter(**named), viewer)
+        return rows.get() if "pk" in named else rows.first()  # to order by the way costs Django more than the rest
+    except (ObjectDoesNotExist, ValidationError, ValueError):
         return None

@@ -74,8 +74,11 @@ def count(token: Token) -> None:
 
 
 def _with_prefix(prefix: str) -> Token | None:
-    found = Token.objects.filter(prefix=prefix).select_related("organisation", "person__user").first()
-    if found is not None and found.person is not None:
+    try:
+        found = Token.objects.select_related("organisation", "person__user").get(prefix=prefix)
+    except Token.DoesNotExist:
+        return None
+    if found.person is not None:
         found.person.organisation = found.organisation  # the same one, as the database makes sure
     return found
 

@@ -13,10 +13,10 @@ from apps.timeline.answers import Missing
 
 def incident_of(request: Request, pk: UUID) -> Incident:
     """Return the incident of a page; the same 404 for a foreign and an unknown one. Raises Missing."""
-    found = Incident.objects.visible_to(request.person).told().filter(pk=pk).first()
-    if found is None:
-        raise Missing("There is no such incident here. It may belong to another organisation.")
-    return found
+    try:
+        return Incident.objects.visible_to(request.person).told().get(pk=pk)
+    except Incident.DoesNotExist:
+        raise Missing("There is no such incident here. It may belong to another organisation.") from None
 
 
 def inside_incident(request: Request, pk: UUID) -> Incident:
