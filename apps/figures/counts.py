@@ -1,4 +1,4 @@
-"""Counts in Postgres: how many cases, within which time half of them were done, and nine of ten. Reads only.
+"""Counts how many cases, within which time half of them were done, and nine of ten. Reads only.
 
 It costs the same number of queries however many incidents there are.
 """
@@ -6,15 +6,15 @@ It costs the same number of queries however many incidents there are.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from math import ceil, floor
 from typing import Any
 
 from django.db.models import (
-    Aggregate,
     BooleanField,
-    Count,
+    Case,
     DurationField,
     Exists,
     ExpressionWrapper,
@@ -25,7 +25,7 @@ from django.db.models import (
     Q,
     QuerySet,
     Subquery,
-    Value,
+    When,
 )
 from django.db.models.functions import TruncMonth
 
@@ -39,15 +39,9 @@ from apps.rollbacks.states import RollbackState, StageState
 
 MONTH, SERVICE, SEVERITY, PLAYBOOK = "month", "service", "severity", "playbook"
 GROUPS = (MONTH, SERVICE, SEVERITY, PLAYBOOK)
+WHOLE = ""  # the grouping that has one group, of this name too
 # Who names no beginning declares from now on, which tells nothing of how long it took to notice.
 NAMED = timedelta(seconds=1)
-
-
-class DoneWithin(Aggregate):
-    """The time within which a share of the cases was done: half of them with 0.5. Or the number that they reach."""
-
-    function = "PERCENTILE_CONT"
-    template = "%(function)s(%(share)s) WITHIN GROUP (ORDER BY %(expressions)s)"
 
 
 @dataclass(frozen=True)
@@ -113,14 +107,21 @@ SOURCES: dict[str, Source] = {
 }
 
 
-def counted(chosen: Chosen, by: str = "") -> dict[Any, dict[str, Counted]]:
-    """Return group → measure → what was counted, by one of GROUPS; without one everything is under "". Two queries."""
-    found: dict[Any, dict[str, Counted]] = defaultdict(dict)
+def counted(chosen: Chosen, *groupings: str) -> dict[str, dict[Any, dict[str, Counted]]]:
+    """Return grouping → group → measure → what was counted, for each of some GROUPS and for WHOLE. Two queries.
+
+    Postgres reads each case once, whatever is asked of it; its own percentiles would need a reading for each grouping.
+    """
+    found: dict[str, dict[Any, dict[str, Counted]]] = {by: defaultdict(dict) for by in (WHOLE, *groupings)}
     for rows_of in (incidents_of, runs_of):
         sources = {name: source for name, source in SOURCES.items() if source.rows is rows_of}
-        sums = {key: each for name, source in sources.items() for key, each in _sums(name, source)}
-        for row in rows_of(chosen).order_by().values(group=_key(chosen, by, rows_of)).annotate(**sums):
-            found[_plain(row["group"])] |= {name: _read(name, row) for name in sources}
+        keys = {by: _key(chosen, by, rows_of) for by in groupings}
+        rows = list(rows_of(chosen).order_by().values_list(*map(_outcome, sources.values()), *keys.values()))
+        groups = {by: _grouped(rows, len(sources) + place) for place, by in enumerate(keys)} | {WHOLE: {WHOLE: rows}}
+        for by, parts in groups.items():
+            for group, some in parts.items():
+                outcomes = zip(sources.items(), zip(*some, strict=True), strict=False)  # the keys come after them
+                found[by][group] |= {name: _count(source, each) for (name, source), each in outcomes}
     return found
 
 
@@ -151,8 +152,6 @@ def _in_period(rows: QuerySet[Any], chosen: Chosen, declared: str) -> QuerySet[A
 
 def _key(chosen: Chosen, by: str, rows_of: Callable[[Chosen], QuerySet[Any]]) -> Any:
     """Return what the rows are grouped by."""
-    if not by:
-        return Value("")
     to, playbook = ("", "playbook") if rows_of is incidents_of else ("incident__", "revision__playbook__slug")
     month = TruncMonth(f"{to}declared_at", tzinfo=chosen.zone)
     return {MONTH: month, SERVICE: F("service__slug"), SEVERITY: F(f"{to}severity"), PLAYBOOK: F(playbook)}[by]
@@ -163,18 +162,29 @@ def _plain(group: Any) -> Any:
     return group.date() if hasattr(group, "date") else group or ""
 
 
-def _sums(name: str, source: Source) -> Iterator[tuple[str, Any]]:
-    yield f"{name}_cases", Count("pk", filter=source.counts)
+def _grouped(rows: Iterable[Sequence[Any]], column: int) -> dict[Any, list[Sequence[Any]]]:
+    groups = defaultdict(list)
+    for row in rows:
+        groups[row[column]].append(row)
+    return {_plain(group): some for group, some in groups.items()}
+
+
+def _outcome(source: Source) -> Case:
+    """Return what a row took, or whether it is good; null where it is no case of this measure."""
     if source.good is None:
-        for part, share in (("half", 0.5), ("most", 0.9)):
-            yield (
-                f"{name}_{part}",
-                DoneWithin(source.took, share=share, filter=source.counts, output_field=source.kind()),
-            )
-    else:
-        yield f"{name}_good", Count("pk", filter=source.counts & source.good)
+        return Case(When(source.counts, then=F(source.took)), output_field=source.kind())
+    return Case(When(source.counts & source.good, then=True), When(source.counts, then=False))
 
 
-def _read(name: str, row: Mapping[str, Any]) -> Counted:
-    parts = {part: row[f"{name}_{part}"] for part in ("cases", "half", "most", "good") if f"{name}_{part}" in row}
-    return Counted(**parts)
+def _count(source: Source, outcomes: Iterable[Any]) -> Counted:
+    known = sorted(one for one in outcomes if one is not None)
+    if source.good is not None or not known:
+        return Counted(len(known), good=sum(known))
+    return Counted(len(known), half=_reached_by(known, 0.5), most=_reached_by(known, 0.9))
+
+
+def _reached_by(ordered: Sequence[Any], share: float) -> Any:
+    """Return the time or number that this share of all does not exceed; between two cases it lies between theirs."""
+    place = share * (len(ordered) - 1)
+    below, above = ordered[floor(place)], ordered[ceil(place)]
+    return below + (above - below) * (place - floor(place))

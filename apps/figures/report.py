@@ -8,7 +8,7 @@ from datetime import date, timedelta
 from typing import Any
 
 from apps.accounts.visibility import EVERYTHING
-from apps.figures.counts import MONTH, Counted, counted
+from apps.figures.counts import MONTH, WHOLE, Counted, counted
 from apps.figures.goals import Aim, aims_of
 from apps.figures.measures import MEASURES, Measure
 from apps.figures.selection import Chosen
@@ -142,12 +142,12 @@ def number_of(counted: timedelta | float) -> float:
 
 
 def report(chosen: Chosen, by: str = MONTH) -> Report:
-    """Return the figures of a choice. Six queries at most for the counting, and two for the targets."""
+    """Return the figures of a choice. Two queries for the counting, and two for the targets."""
     aims = aims_of(chosen.organisation, chosen.playbook)
-    monthly = counted(chosen, MONTH)
-    months = [_row(month, f"{month:%b %Y}", monthly.get(month, {}), aims) for month in chosen.months]
-    rows = months if by == MONTH else _rows(counted(chosen, by), aims)
-    return Report(chosen, _row("", "", counted(chosen)[""], aims).figures, months, rows)
+    found = counted(chosen, MONTH, by)
+    months = [_row(month, f"{month:%b %Y}", found[MONTH].get(month, {}), aims) for month in chosen.months]
+    rows = months if by == MONTH else _rows(found[by], aims)
+    return Report(chosen, _row("", "", found[WHOLE][WHOLE], aims).figures, months, rows)
 
 
 def of_incident(incident: Incident) -> list[Figure]:
@@ -156,7 +156,7 @@ def of_incident(incident: Incident) -> list[Figure]:
     run = incident.rollbacks.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
     playbook = run.revision.playbook.slug if run else ""
     chosen = Chosen(incident.organisation, EVERYTHING, day, day, incident=incident.pk)
-    return _row("", "", counted(chosen)[""], aims_of(incident.organisation, playbook)).figures
+    return _row("", "", counted(chosen)[WHOLE][WHOLE], aims_of(incident.organisation, playbook)).figures
 
 
 def _rows(found: Mapping[Any, Mapping[str, Counted]], aims: Mapping[str, Aim]) -> list[Row]:

@@ -116,6 +116,7 @@ class Rollback(OrganisationRow):
         indexes = [
             models.Index(fields=["wake_at"], name="rollbacks_due", condition=Q(state__in=sorted(ACTIVE))),
             models.Index(fields=["organisation", "-proposed_at", "-id"], name="rollbacks_newest_first"),
+            models.Index(fields=["organisation", "-approved_at", "-id"], name="rollbacks_last_approved_first"),
         ]
         ordering = ["-proposed_at"]
 

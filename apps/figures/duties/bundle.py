@@ -74,7 +74,7 @@ def _write(packed: ZipFile, name: str, parts: Iterable[bytes]) -> str:
 
 
 def _files(chosen: Chosen) -> Iterator[tuple[str, Iterable[bytes]]]:
-    changes = report.told(chosen.organisation, report.changes_in(chosen))
+    changes = report.told(chosen.organisation, report.changes_in(chosen).select_related("plan"))
     about = ABOUT.format(organisation=chosen.organisation.name, since=chosen.since, until=chosen.until)
     yield "README.txt", [about.encode()]
     yield "changes.csv", [as_csv(report.COLUMNS, report.lines(changes)).encode()]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
@@ -20,6 +21,12 @@ SHIPPED = "The product"
 COLUMNS = (
     *("change", "started_at", "environment", "proposed_by", "approved_by", "playbook", "published_by", "rule"),
     *("rule_changed_by", "rule_changed_at", "plan_hash", "state", "remarks"),
+)
+SHOWN = (
+    *("organisation", "number", "state", "approved_at", "incident", "plan", "plan_hash"),
+    *("requester__name", "service__slug", "environment__name"),
+    *("revision__number", "revision__published_by__name", "revision__playbook__slug"),
+    *("question__rule", "question__asked_at", "question__break_glass", "question__beforehand"),
 )
 LOOSENING = {RULE_CHANGED.name: "changed", RULE_RETIRED.name: "retired"}
 SHORTLY = timedelta(days=1)
@@ -84,19 +91,15 @@ def changes_in(chosen: Chosen) -> QuerySet[Rollback]:
     """Return the rollbacks that were started in a period, newest first."""
     first, end = chosen.bounds
     rows = Rollback.objects.filter(organisation=chosen.organisation, approved_at__gte=first, approved_at__lt=end)
-    people = ("requester", "revision__published_by", "revision__playbook", "question", "plan")
-    places = ("service", "environment", "target", "incident")
-    return (
-        rows.select_related(*people, *places)
-        .prefetch_related("question__votes__person", "question__beforehand__votes__person")
-        .order_by("-approved_at", "-pk")
-    )
+    related = {name.rpartition("__")[0] for name in SHOWN} - {""}
+    return rows.select_related(*sorted(related)).only(*SHOWN).order_by("-approved_at", "-pk")
 
 
 def told(organisation: Any, rollbacks: Iterable[Rollback]) -> list[Change]:
-    """Return the people behind each rollback. One query for the rules, however many there are."""
-    rules = _history_of_rules(organisation)
-    return [_change(one, rules) for one in rollbacks]
+    """Return the people behind each rollback. One query for the rules and one for the votes, however many there are."""
+    answered = {one: one.question.beforehand_id or one.question_id for one in rollbacks}
+    rules, votes = _history_of_rules(organisation), _approvals(answered.values())
+    return [_change(one, tuple(votes[question]), rules) for one, question in answered.items()]
 
 
 def lines(changes: Iterable[Change]) -> Iterator[dict[str, str]]:
@@ -134,8 +137,16 @@ def as_json(change: Change) -> dict[str, Any]:
     }
 
 
-def _change(one: Rollback, rules: Sequence[Event]) -> Change:
-    votes = tuple(vote for vote in one.question.answered.votes.all() if vote.decision == "approve")
+def _approvals(questions: Iterable[Any]) -> Mapping[Any, Sequence[Vote]]:
+    """Return who said yes to each question, in their order."""
+    rows = Vote.objects.filter(question__in=list(questions), decision="approve").select_related("person")
+    found: dict[Any, list[Vote]] = defaultdict(list)
+    for vote in rows.only("question", "role", "cast_at", "person__name").order_by("cast_at"):
+        found[vote.question_id].append(vote)
+    return found
+
+
+def _change(one: Rollback, votes: tuple[Vote, ...], rules: Sequence[Event]) -> Change:
     name, asked_at = str(one.question.rule.get("name", "")), one.question.asked_at
     earlier = [event for event in rules if event.occurred_at <= asked_at]
     own = [event for event in earlier if event.details.get("name") == name]

@@ -7,13 +7,15 @@ from collections.abc import Iterator
 from typing import Any
 
 from django.conf import settings
-from django.db.models import Prefetch, QuerySet
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import Case, OuterRef, Prefetch, QuerySet, When
 from django.http import HttpResponse
 from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.rest_api import csv_answer
+from apps.approvals.models import Vote
 from apps.approvals.question_card import agreement
 from apps.deployments.models import Deployment
 from apps.rollbacks import effects
@@ -158,23 +160,24 @@ def _attempt(attempt: Attempt) -> dict[str, Any]:
 LOGGED = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__title", "requester__name", "question__organisation", "question__title", "question__losses",
-    "question__beforehand__organisation",
 )  # fmt: skip
 
 
 def logged(rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Return those of the rollbacks that stand in the log, with what their rows tell. Few queries, however many."""
+    """Return those of the rollbacks that stand in the log, with what their rows tell. One query."""
     rows = rows.filter(approved_at__isnull=False).only(*LOGGED)
-    rows = rows.select_related("service", "environment", "incident", "requester", "question__beforehand")
-    return rows.prefetch_related("question__votes__person", "question__beforehand__votes__person")
+    rows = rows.select_related("service", "environment", "incident", "requester", "question")
+    # Not Coalesce: Postgres takes it for something that could see through the wall, and uses no index with it.
+    rows = rows.alias(answered=Case(When(question__beforehand=None, then="question"), default="question__beforehand"))
+    votes = Vote.objects.filter(question=OuterRef("answered"), decision="approve").order_by("cast_at")
+    return rows.annotate(approvers=ArraySubquery(votes.values("person__name")))
 
 
-def log_row(rollback: Rollback) -> dict[str, str]:
+def log_row(rollback: Any) -> dict[str, str]:
     """Return one row of the rollback log, with the columns that a team's log on paper has. `logged` has read it."""
     duration = ""
     if rollback.finished_at and rollback.approved_at:
         duration = str(round((rollback.finished_at - rollback.approved_at).total_seconds()))
-    approvers = [vote.person.name for vote in rollback.question.answered.votes.all() if vote.decision == "approve"]
     return {
         "date": rollback.proposed_at.isoformat(),
         "environment": f"{rollback.service.slug} {rollback.environment.name}",
@@ -183,7 +186,7 @@ def log_row(rollback: Rollback) -> dict[str, str]:
         "duration": duration,
         "data_loss": "; ".join(rollback.question.losses) or "none named",
         "deployed_by": rollback.requester.name,
-        "approved_by": ", ".join(approvers),
+        "approved_by": ", ".join(rollback.approvers),
     }
 
 
