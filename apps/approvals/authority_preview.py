@@ -92,7 +92,7 @@ def preview(organisation: Organisation, wanted: Wanted) -> Authority:
         severity=wanted.severity,
         procedure=wanted.procedure.slug if wanted.procedure else "",
         environment=wanted.environment,
-        impacts=wanted.impacts | (wanted.procedure.impacts if wanted.procedure else frozenset()),
+        impacts=wanted.impacts | (wanted.procedure.impacts() if wanted.procedure else frozenset()),
         otherwise=wanted.procedure.own(wanted.severity) if wanted.procedure else None,
     )
     people = _People(organisation, ruling, wanted.environment or organisation)

@@ -157,6 +157,7 @@ class EnvironmentConnection(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["environment", "role"], name="one_connection_per_role")]
+        indexes = [models.Index(fields=["connection", "id"], name="uses_of_a_connection")]
 
 
 class ProductionPlace(OrganisationRow):

@@ -11,9 +11,7 @@ from apps.accounts.models import Organisation, Person
 from apps.drills.models import Drill
 from apps.drills.states import OPEN
 from apps.playbooks.definition.drill_dates import following, next_drill
-from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import offered, read
-from apps.playbooks.models import Playbook
+from apps.playbooks.library import Published, published_in
 
 AHEAD = timedelta(days=366)
 
@@ -22,8 +20,7 @@ AHEAD = timedelta(days=366)
 class Coming:
     """The next drill of a playbook: planned by somebody, or what its own rhythm says."""
 
-    playbook: Playbook
-    definition: Definition
+    playbook: Published
     day: date
     drill: Drill | None = None
 
@@ -43,7 +40,7 @@ class Coming:
 
     def days(self) -> Iterable[date]:
         """Yield its day and, where it has a rhythm, those that follow within a year."""
-        day, every = self.day, self.definition.drill_every_days
+        day, every = self.day, self.playbook.definition.drill_every_days
         while day <= self.day + AHEAD:
             yield day
             if not every:
@@ -58,8 +55,8 @@ def coming(organisation: Organisation) -> list[Coming]:
     )
     planned = {drill.playbook_id: drill for drill in rows}
     found = []
-    for playbook, definition in read(offered(organisation.pk)):
+    for playbook in published_in(organisation.pk):
         drill = planned.get(playbook.pk)
-        if day := drill.day if drill else next_drill(playbook, definition):
-            found.append(Coming(playbook, definition, day, drill))
+        if day := drill.day if drill else next_drill(playbook.drilled_or_published_at, playbook.definition):
+            found.append(Coming(playbook, day, drill))
     return sorted(found, key=lambda one: (one.day, one.playbook.name))

@@ -82,7 +82,7 @@ def create_start(request: Request, slug: str) -> HttpResponse:
 
 
 def _plan_form(request: Request, playbook: Playbook, given: Any = None) -> PlanForm:
-    now = next((one for one in coming(request.organisation) if one.playbook == playbook), None)
+    now = next((one for one in coming(request.organisation) if one.pk == playbook.pk), None)
     initial = {"day": now.day, "leader": now.leader} if now else None
     return PlanForm(given, initial=initial, person=request.person)
 

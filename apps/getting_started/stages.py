@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
-from django.db.models import Exists, F, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Membership, Organisation, Person
@@ -15,9 +16,12 @@ from apps.accounts.rights import ADMINISTER
 from apps.approvals.models import Rule
 from apps.approvals.rules.deciders import deciders, deciding_roles, takes_part
 from apps.deployments.environment_kinds import elsewhere
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.incidents.page.home import Missing
-from apps.playbooks.library import offered, published_for
+from apps.playbooks.library import Published, offered, published_for
+
+SHOWN = 10  # productions; a large company has hundreds, and a page of its own for them
+LACKING = ("error", "warning")  # the levels of a connection's findings that somebody has to see to
 
 
 class Progress:
@@ -30,15 +34,25 @@ class Progress:
         self._person, self._team = person, person.organisation_id
 
     @cached_property
-    def production(self) -> list[Environment]:
+    def everywhere(self) -> QuerySet[Environment]:
         """Every production that has a host, by its service."""
         rows = Environment.objects.visible_to(self._person).exclude(elsewhere()).filter(connections__role="hosting")
-        return list(rows.select_related("service", "live").order_by("service__name", "name", "pk").distinct())
+        return rows.order_by("service__name", "name", "pk")
+
+    @cached_property
+    def production(self) -> list[Environment]:
+        """The first of them, and before all others those whose host's connection lacks something."""
+        lacks = Q()
+        for level in LACKING:
+            lacks |= Q(connection__findings__contains=[{"level": level}])
+        hosts = EnvironmentConnection.objects.filter(lacks, environment=OuterRef("pk"), role="hosting")
+        first = self.everywhere.order_by(Exists(hosts).desc(), *self.everywhere.query.order_by)
+        return list(first.prefetch_related("service", "live")[:SHOWN])
 
     @cached_property
     def has_target(self) -> bool:
         """Whether one could go back to anything there."""
-        good = Deployment.objects.filter(environment__in=self.production, good=True, taken_back_by="")
+        good = Deployment.objects.filter(environment__in=self.everywhere, good=True, taken_back_by="")
         return good.filter(~Q(pk=F("environment__live_id")) | Q(environment__live=None)).exists()
 
     @cached_property
@@ -65,7 +79,13 @@ class Progress:
     @cached_property
     def has_playbook(self) -> bool:
         """Whether a published playbook fits."""
-        return any(published_for(environment) for environment in self.production)
+        return self.first_with_playbook is not None
+
+    @cached_property
+    def first_with_playbook(self) -> tuple[Environment, Published] | None:
+        """A production with the first published playbook that fits it; the rest are read only where none fits these."""
+        places = chain(self.production, self.everywhere.iterator())
+        return next(((place, playbook) for place in places for playbook in published_for(place)), None)
 
     @cached_property
     def stage(self) -> str:

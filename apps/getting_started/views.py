@@ -27,11 +27,10 @@ from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.targets import hosted_releases
 from apps.getting_started import connecting, rehearsal
 from apps.getting_started.forms import ApproverForm, PlaceForm
-from apps.getting_started.stages import Progress
+from apps.getting_started.stages import LACKING, Progress
 from apps.providers.views.forms import attempt
 from apps.timeline.answers import Unacceptable
 
-SHOWN = 10  # productions; a large company has hundreds, and a page of its own for them
 BESIDE = {"flags": "Feature flags", "chat": "Chat"}  # what helps beside the host, by connection role
 
 
@@ -118,7 +117,7 @@ def _page(request: Request, **forms: Any) -> HttpResponse:
     place = there.production[0] if there.production else None
     context = {
         "progress": there,
-        "production": _with_what_they_lack(there.production)[:SHOWN],
+        "production": _with_what_they_lack(there.production),
         "place": place,
         "offer": hosted_releases.offered(place) if place and there.stage == "releases" else None,
         "host_form": PlaceForm("hosting"),
@@ -134,12 +133,12 @@ def _page(request: Request, **forms: Any) -> HttpResponse:
 
 
 def _with_what_they_lack(production: Sequence[Environment]) -> list[tuple[Environment, list[dict[str, Any]]]]:
-    """Pair each with what the last check of its host's connection found wrong, in the provider's words; those first."""
+    """Pair each with what the last check of its host's connection found wrong, in the provider's words."""
     lacking: dict[Any, list[dict[str, Any]]] = defaultdict(list)
     uses = EnvironmentConnection.objects.filter(environment__in=production, role="hosting")
     for use in uses.prefetch_related("connection"):
-        lacking[use.environment_id] += [one for one in use.connection.findings if one["level"] in ("error", "warning")]
-    return sorted(((one, lacking[one.pk]) for one in production), key=lambda row: not row[1])
+        lacking[use.environment_id] += [one for one in use.connection.findings if one["level"] in LACKING]
+    return [(one, lacking[one.pk]) for one in production]
 
 
 def _filled(place: Environment | None, role: str) -> str:

@@ -65,6 +65,14 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
             "service", "environment__service", "environment__live", "declared_by", "commander", "suspect"
         ).prefetch_related("affected")
 
+    def listed(self) -> "IncidentQuerySet":
+        """The same for a list, which names the things around each incident and tells nothing more of them."""
+        own = [field.name for field in self.model._meta.concrete_fields]
+        around = ("service", "environment", "declared_by", "commander", "suspect")
+        named = ("service__slug", "service__name", "environment__name", "environment__kind", "declared_by__name")
+        rows = self.select_related(*around).prefetch_related("affected")
+        return rows.only(*own, *named, "commander__name", "suspect__reference", "suspect__version")
+
     def matching(
         self,
         state: str | None = None,

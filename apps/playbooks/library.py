@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
+from datetime import datetime
 from functools import lru_cache, partial
 from typing import Any
 from uuid import UUID
 
 from django.db.models import QuerySet
 from django.db.models.expressions import RawSQL
+from django.db.models.functions import Coalesce
 
 from apps.accounts.models import Role
 from apps.accounts.roles.unfilled import Need
@@ -31,11 +33,13 @@ UNTOLD_MINUTES = 60  # what a playbook counts as that does not say how long it t
 
 @dataclass(frozen=True)
 class Published:
-    """What new plans use of a playbook: its published revision."""
+    """What new plans use of a playbook: its published revision. `pk` is the playbook's."""
 
+    pk: UUID
     slug: str
     name: str
     number: int
+    drilled_or_published_at: datetime | None
     definition: Definition
 
 
@@ -100,11 +104,14 @@ def exists(organisation_id: Any, slug: str) -> bool:
     return Playbook.objects.filter(organisation_id=organisation_id, slug=slug).exists()
 
 
-def published_for(environment: Environment, kind: Kind = Kind.ROLLBACK) -> list[Playbook]:
+def published_for(environment: Environment, kind: Kind = Kind.ROLLBACK) -> list[Published]:
     """Return the published playbooks of that kind whose connection roles the environment fills, by name."""
     connected = frozenset(environment.connections.values_list("role", flat=True))
-    rows = read(offered(environment.organisation_id).filter(kind=kind))
-    return [one for one, said in rows if said.roles_used <= connected and runs_in(said, environment.kind)]
+    return [
+        one
+        for one in published_in(environment.organisation_id)
+        if (said := one.definition).kind == kind and said.roles_used <= connected and runs_in(said, environment.kind)
+    ]
 
 
 def usual_first(definition: Definition) -> tuple[Any, ...]:
@@ -122,11 +129,12 @@ def usual_first(definition: Definition) -> tuple[Any, ...]:
 
 def published_in(organisation_id: Any) -> list[Published]:
     """Return what new plans may use, by name. One query, and another one for texts that this process has not read."""
-    rows = Revision.objects.filter(pk__in=offered(organisation_id).order_by().values("published"))
-    rows = rows.order_by("playbook__name", "playbook__slug")
-    found = list(rows.values_list("pk", ROW_VERSION, "number", "playbook__slug", "playbook__name"))
-    said = _definitions({key: version for key, version, *_ in found})
-    return [Published(slug, name, number, said[key]) for key, _, number, slug, name in found]
+    since = Coalesce("last_drilled_at", "published__published_at")
+    rows = offered(organisation_id).values_list(
+        "published", ROW_VERSION, "pk", "slug", "name", "published__number", since
+    )
+    said = _definitions({key: version for key, version, *_ in rows})
+    return [Published(pk, slug, name, number, at, said[key]) for key, _, pk, slug, name, number, at in rows]
 
 
 def read(playbooks: QuerySet[Playbook]) -> list[tuple[Playbook, Definition]]:
@@ -181,7 +189,7 @@ def _texts_in(value: Any) -> Iterator[str]:
 
 def _procedure(published: Published) -> Procedure:
     own = partial(own_rule, published.definition, published.number)
-    return Procedure(published.slug, published.name, own, impacts_of(published.definition, installed()))
+    return Procedure(published.slug, published.name, own, partial(impacts_of, published.definition, installed()))
 
 
 def newest_draft(playbook: Playbook) -> Revision | None:

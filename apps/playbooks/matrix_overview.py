@@ -87,7 +87,7 @@ def _who_agrees(organisation: Organisation, rows: Sequence[Row]) -> dict[Row, st
     asking = [row for row in rows if row.rule.choose == Way.THIS]
     situations = [
         (
-            Situation("rollback.start", row.rule.severity, row.slug, impacts=procedures[row.slug].impacts),
+            Situation("rollback.start", row.rule.severity, row.slug, impacts=procedures[row.slug].impacts()),
             procedures[row.slug].own(row.rule.severity),
         )
         for row in asking

@@ -60,7 +60,8 @@ def stale(playbook: Playbook, definition: Definition, now: datetime) -> list[str
     found = []
     if playbook.review_due_at and playbook.review_due_at <= now:
         found.append(f"It should have been read again {_days(now - playbook.review_due_at)}.")
-    day = next_drill(playbook, definition)
+    published_at = playbook.published.published_at if playbook.published else None
+    day = next_drill(playbook.last_drilled_at or published_at, definition)
     if day and day < now.date():
         last = playbook.last_drilled_at
         practised = f"was last practised {_days(now - last)}" if last else "was never practised"

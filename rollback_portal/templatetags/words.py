@@ -87,7 +87,8 @@ def visible(text: object) -> str:
 
     Line ends and tabs stay. Rule: Unicode general categories Cc, Cf, Co, Cn, Zl and Zp.
     """
-    return "".join(_spelled(character) for character in str(text or ""))
+    said = str(text or "")
+    return said if said.isprintable() else "".join(map(_spelled, said))
 
 
 def _spelled(character: str) -> str:

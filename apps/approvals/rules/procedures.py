@@ -16,7 +16,7 @@ class Procedure:
     slug: str
     name: str
     own: Callable[[str], Own]
-    impacts: frozenset[str]
+    impacts: Callable[[], frozenset[str]]
 
 
 Known = Callable[[Any], list[Procedure]]

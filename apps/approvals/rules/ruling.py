@@ -163,16 +163,19 @@ def rules_in(organisation_id: Any, asked: Sequence[tuple[Situation, Own | None]]
     if any(rule.demand.get("alone") for rule in rules) and takes_part(organisation_id).count() > 1:
         rules = [rule for rule in rules if not rule.demand.get("alone")]  # there is somebody else by now
     roles.sort(key=lambda role: role.slug)
-    return [_decided(rules, roles, situation, otherwise) for situation, otherwise in asked]
+    names = {role.slug: role.name for role in roles}
+    return [ruled(situation, own, _decided(rules, roles, situation, own), names) for situation, own in asked]
 
 
-def _decided(rules: Sequence[Rule], roles: Sequence[Role], situation: Situation, otherwise: Own | None) -> Ruling:
+def _decided(
+    rules: Sequence[Rule], roles: Sequence[Role], situation: Situation, otherwise: Own | None
+) -> Decision | None:
     matching = [candidate_of(row, situation) for row in rules if matches(row, situation)]
     if otherwise:
         matching.append(otherwise.candidate())
     decision = decide(matching)
     if decision and decision.winner.alone:
-        return ruled(situation, otherwise, decision, {role.slug: role.name for role in roles})
+        return decision
     asked_anyway = decision is not None and decision.winner.asks and not decision.winner.besides
     if situation.right_of_its_own and not asked_anyway:
         beside = {role for rule in rules if is_besides(rule.impacts) for role in rule.demand.get("all_of", [])}
@@ -181,7 +184,7 @@ def _decided(rules: Sequence[Rule], roles: Sequence[Role], situation: Situation,
     asks = decision is not None and seats(decision.demand)
     if situation.changes_production and not asks and not any(one.excuses for one in matching):
         decision = decide([*matching, _second_person(roles, situation)])
-    return ruled(situation, otherwise, decision, {role.slug: role.name for role in roles})
+    return decision
 
 
 ALWAYS = {

@@ -9,6 +9,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from django.db.models import OuterRef, Subquery
+
 from apps.approvals.rules.matching import is_production
 from apps.deployments.connection_roles import ONLY_TELL
 from apps.deployments.environment_kinds import elsewhere
@@ -64,10 +66,11 @@ def uses_in(organisation_id: Any) -> list[Use]:
 
 
 def uses_of_production(organisation_id: Any) -> list[Use]:
-    """Return what production acts on, and acted on once: one use for each connection. Two queries."""
+    """Return what production acts on, and acted on once: one use for each connection. Three queries."""
     rows = EnvironmentConnection.objects.filter(organisation_id=organisation_id).exclude(role__in=ONLY_TELL)
-    rows = rows.exclude(elsewhere("environment__")).order_by("connection_id", "pk").distinct("connection_id")
-    now = sorted(rows.select_related("connection", "environment__service"), key=lambda row: row.pk)
+    first = rows.exclude(elsewhere("environment__")).filter(connection=OuterRef("pk")).order_by("pk").values("pk")[:1]
+    of_each = Connection.objects.filter(organisation_id=organisation_id).values_list(Subquery(first), flat=True)
+    now = rows.filter(pk__in=list(of_each)).select_related("connection", "environment__service").order_by("pk")
     return [*map(_use, now), *_once(organisation_id)]
 
 

@@ -92,7 +92,7 @@ class Pages(rest_api.Listing):
 def list_incidents(request: Request, listing: Query[Incidents]) -> dict[str, Any]:
     """Filters combine. A filter that fits nothing gives an empty list."""
     inside = inside_of(request.actor).everything
-    rows = Incident.objects.filter(organisation=request.organisation).told()
+    rows = Incident.objects.filter(organisation=request.organisation).listed()
     severity = severities_like(request.organisation.pk, listing.severity)
     rows = rows.matching(listing.state, severity, listing.service, listing.q, inside=inside)
     return rest_api.page(

@@ -6,11 +6,10 @@ keep their time free. Any other rhythm is counted in days.
 
 from __future__ import annotations
 
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 
 from apps.approvals.rules.matching import is_production
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.models import Playbook
 
 FRIDAY = 4
 DAYS_OF_A_MONTH = 365.25 / 12
@@ -22,10 +21,8 @@ def runs_in(definition: Definition, kind: str) -> bool:
     return not (definition.only_practice and is_production(kind))
 
 
-def next_drill(playbook: Playbook, definition: Definition) -> date | None:
-    """Return the day, counted from when it was practised last or was published; None where it is never practised."""
-    published = playbook.published.published_at if playbook.published else None
-    since = playbook.last_drilled_at or published
+def next_drill(since: datetime | None, definition: Definition) -> date | None:
+    """Return the day, counted `since` it was practised last or was published; None where it is never practised."""
     if definition.drill_every_days is None or since is None:
         return None
     return following(since.date(), definition.drill_every_days)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
@@ -148,10 +149,10 @@ def a_duty_has_one_deadline(definition: Definition, catalogue: Catalogue) -> Ite
     known: dict[str, tuple[str, str]] = {}
     for other in neighbours(definition, catalogue):
         for _, item in items_of(other):
-            if (duty := _duty(item)) and (due := _due(item)):
+            if (due := _due(item)) and (duty := _duty(item.text)):
                 known.setdefault(duty, (due, f"for “{other.name}”"))
     for path, item in items_of(definition):
-        duty, due = _duty(item), _due(item)
+        duty, due = _duty(item.text), _due(item)
         if duty and due:
             theirs, where = known.setdefault(duty, (due, "above"))
             if theirs != due:
@@ -159,11 +160,12 @@ def a_duty_has_one_deadline(definition: Definition, catalogue: Catalogue) -> Ite
                 yield warning("deadlines_disagree", path, message, "Agree on one, or say what is different about them.")
 
 
-def _duty(item: ChecklistItem) -> str:
+@lru_cache(maxsize=4096)  # it is asked of every playbook's items with each key that an author presses
+def _duty(text: str) -> str:
     """Return the name of a well-known duty, or an empty text."""
-    if PREPARES.match(item.text):
+    if PREPARES.match(text):
         return ""
-    return next((name for name, words in DUTIES.items() if words.search(item.text)), "")
+    return next((name for name, words in DUTIES.items() if words.search(text)), "")
 
 
 def _due(item: ChecklistItem) -> str:

@@ -28,7 +28,7 @@ from apps.playbooks.library import Published, published_in
 from apps.playbooks.matrix.matrix import Answers, Judgement, Row, judge, rows_of
 from apps.rollbacks import events
 from apps.rollbacks.advice.ranking import Advice, Offer, WayOut, weigh
-from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, fitted, taken_back
+from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, narrowed, taken_back
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, expected_each
 from apps.rollbacks.planning.schema_fit import Verdict, migrated_since, would_change_the_database
 from apps.rollbacks.progress.forecast import have_taken, would_take
@@ -129,7 +129,7 @@ def _rollback(
     names: Mapping[str, str], fit: Verdict, gone: TakenBack,
 ) -> Offer:  # fmt: skip
     live, since = incident.environment.live, [vars(one) for one in fit.migrations]
-    definition, _ = fitted(definition, facts_of(incident, live, _usual_inputs(definition), since, gone))
+    definition = narrowed(definition, facts_of(incident, live, _usual_inputs(definition), since, gone))
     said = definition.recovery
     minutes, basis = _minutes(definition, taken)
     data_loss = said.data_loss if said else _loss_of(definition)

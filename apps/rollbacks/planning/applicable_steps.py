@@ -13,6 +13,8 @@ from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep
 from apps.rollbacks.planning.wording import is_final
 from apps.timeline.answers import Unacceptable
 
+ABOUT_CONNECTIONS = {fact: fact.removeprefix(CONNECTED) for fact in FACTS if fact.startswith(CONNECTED)}
+
 
 @dataclass(frozen=True)
 class LeftOut:
@@ -43,27 +45,25 @@ def facts_of(
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.severity,
         "releases.by_hand": bool(incident.environment.host_says.get("by_hand")),
-        **{fact: fact.removeprefix(CONNECTED) in connected for fact in FACTS if fact.startswith(CONNECTED)},
+        **{fact: role in connected for fact, role in ABOUT_CONNECTIONS.items()},
         **{f"inputs.{name}": value for name, value in inputs.items()},
     }
 
 
 def fitted(definition: Definition, facts: Mapping[str, Any]) -> tuple[Definition, list[LeftOut]]:
-    """Return the playbook with the steps that belong here, and what was left out.
+    """Return the playbook with the steps that belong here, and what was left out."""
+    left_out = [
+        LeftOut(step.name, _why_not(step, facts) or f"“{step.turns_off}” is not turned on")
+        for step in (definition.steps[at] for at in sorted(_absent(definition.steps, facts)))
+    ]
+    return narrowed(definition, facts), left_out
 
-    What is turned on is turned off again: the step for it belongs to the plan just as the one that turns it on does.
-    """
-    absent = {at: why for at, step in enumerate(definition.steps) if (why := _why_not(step, facts))}
-    turned_on = {step.turns_on for at, step in enumerate(definition.steps) if at not in absent} - {""}
-    for name in {step.turns_on for step in definition.steps} - {""}:
-        closing = [at for at, step in enumerate(definition.steps) if step.turns_off == name]
-        if name not in turned_on:
-            absent |= {at: f"“{name}” is not turned on" for at in closing if at not in absent}
-        elif all(at in absent for at in closing):
-            absent = {at: why for at, why in absent.items() if at not in closing}
+
+def narrowed(definition: Definition, facts: Mapping[str, Any]) -> Definition:
+    """Return the playbook with the steps that belong here."""
+    absent = _absent(definition.steps, facts)
     steps = tuple(step for at, step in enumerate(definition.steps) if at not in absent)
-    left_out = [LeftOut(definition.steps[at].name, absent[at]) for at in sorted(absent)]
-    return replace(definition, steps=steps), left_out
+    return replace(definition, steps=steps) if absent else definition
 
 
 def outlook(definition: Definition, facts: Mapping[str, Any]) -> list[tuple[Step, str]]:
@@ -104,6 +104,22 @@ def as_plan(left_out: Iterable[LeftOut]) -> dict[str, Any]:
     """Return the plan's member about it; empty where everything belongs, so that such a plan keeps its hash."""
     said = [asdict(one) for one in left_out]
     return {"left_out": said} if said else {}
+
+
+def _absent(steps: Sequence[Step], facts: Mapping[str, Any]) -> set[int]:
+    """Return the places of the steps that do not belong.
+
+    What is turned on is turned off again: the step for it belongs to the plan just as the one that turns it on does.
+    """
+    absent = {at for at, step in enumerate(steps) for condition in step.only_if if not condition.holds(facts)}
+    turned_on = {step.turns_on for at, step in enumerate(steps) if at not in absent}
+    for name in {step.turns_on for step in steps} - {""}:
+        closing = {at for at, step in enumerate(steps) if step.turns_off == name}
+        if name not in turned_on:
+            absent |= closing
+        elif closing <= absent:
+            absent -= closing
+    return absent
 
 
 def _acts(step: Step) -> bool:

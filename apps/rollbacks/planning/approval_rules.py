@@ -24,7 +24,7 @@ from apps.playbooks.definition.catalogue import installed
 from apps.playbooks.definition.playbook import Definition, Step
 from apps.playbooks.library import definition_of
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, fitted, taken_back
+from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, narrowed, taken_back
 from apps.rollbacks.planning.production_reach import changes, roles_in_production, will_change
 from apps.rollbacks.planning.wording import is_final, losses_of
 from apps.rollbacks.states import RollbackState
@@ -88,7 +88,7 @@ def _start(
     incident: Incident, gone: TakenBack, reached: frozenset[str], definition: Definition, revision: int,
     inputs: Mapping[str, Any],
 ) -> tuple[Situation, Own]:  # fmt: skip
-    definition, _ = fitted(definition, facts_of(incident, incident.environment.live, inputs, gone=gone))
+    definition = narrowed(definition, facts_of(incident, incident.environment.live, inputs, gone=gone))
     lost = gone.losses if definition.kind == "rollback" else ()
     in_production = will_change(definition, installed(), reached)
     situation = Situation(
