@@ -1,4 +1,4 @@
-"""Fills an organisation of a demo with three busy years of a large company: one real rollback, copied many times.
+"""Fills an organisation of a demo with three busy years of large companies: one real rollback, copied many times.
 
 People, roles and playbooks are made by the product's own functions. The rest are copies in SQL of the rows that belong
 to one finished rollback, in one transaction with the triggers off. The record is chained as its trigger does it, so
@@ -26,10 +26,10 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.log import SYSTEM
 from tests.benchmarks.crew import until
 
-ROLES, PEOPLE, PLAYBOOKS = 40, 500, 300
-SERVICES, RELEASES = 300, 100  # releases of each environment
-INCIDENTS, ROLLBACKS, EVENTS = 3000, 5000, 160  # events of each incident
-SUBSCRIBERS, ROUNDS = 5000, 200
+# What one large company has.
+PEOPLE, PLAYBOOKS, SERVICES, INCIDENTS, ROLLBACKS, SUBSCRIBERS = 50, 30, 30, 300, 500, 500
+ROLES = 40  # however many people there are
+RELEASES, ROUNDS, EVENTS = 100, 200, 160  # of each environment, of its probe, and of each incident
 OF_A_ROLLBACK = ("rollbacks_step", "rollbacks_attempt", "rollbacks_stage")  # without their logs, a million lines
 OF_A_QUESTION = ("approvals_seat", "approvals_rung", "approvals_vote")
 TABLES = (
@@ -62,21 +62,23 @@ DO $$ DECLARE head timeline_head; r record; n bigint; h bytea; what text; at tim
 """
 
 
-def fill(organisation: Organisation) -> None:
-    """Fill it. Takes some minutes; the demo may go on running meanwhile."""
-    mould = finished_rollback(organisation)
-    _people(organisation)
-    _playbooks(organisation)
+def fill(slug: str, companies: int) -> None:
+    """Give it what so many large companies have. Takes minutes; the demo may go on running meanwhile."""
+    mould = finished_rollback(slug)
+    organisation, incidents = mould.organisation, INCIDENTS * companies
+    _people(organisation, PEOPLE * companies)
+    _playbooks(organisation, PLAYBOOKS * companies)
     owner = connections["owner" if "owner" in settings.DATABASES else "default"]
     with owner.cursor() as cursor:
         _hold(cursor)
         copier = Copier(cursor, str(organisation.pk))
         copier.without_triggers("DISABLE")
-        _places(copier, mould)
+        _places(copier, mould, SERVICES * companies)
         _releases(copier, mould)
-        _incidents(copier, mould)
-        _rollbacks(copier, mould)
-        _record(copier, mould)
+        _incidents(copier, mould, incidents)
+        _subscribers(copier, SUBSCRIBERS * companies)
+        _rollbacks(copier, mould, ROLLBACKS * companies, incidents)
+        _record(copier, mould, incidents)
         copier.without_triggers("ENABLE")
         cursor.execute("COMMIT")
         cursor.execute("VACUUM ANALYZE")
@@ -95,8 +97,9 @@ def _hold(cursor: CursorWrapper) -> None:
                 raise
 
 
-def finished_rollback(organisation: Organisation) -> Rollback:
+def finished_rollback(slug: str) -> Rollback:
     """Return a rollback that has succeeded. The first time one is approved here, and the demo's worker runs it."""
+    organisation = Organisation.objects.get(slug=slug)
     rows = Rollback.objects.filter(organisation=organisation, kind="rollback")
     if rows.exists():
         return rows.filter(state="succeeded").order_by("number")[0]
@@ -152,7 +155,7 @@ class Copier:
         print(f"{self.cursor.rowcount:8} {table}", flush=True)
 
 
-def _people(organisation: Organisation) -> None:
+def _people(organisation: Organisation, people: int) -> None:
     rights = Role.objects.get(organisation=organisation, slug="on-call-engineer").rights
     for number in range(Role.objects.filter(organisation=organisation).count(), ROLES):
         create_role(
@@ -165,17 +168,17 @@ def _people(organisation: Organisation) -> None:
     roles = list(
         Role.objects.filter(organisation=organisation, name__startswith="Team ").values_list("slug", flat=True)
     )
-    for number in range(Person.objects.filter(organisation=organisation).count(), PEOPLE):
+    for number in range(Person.objects.filter(organisation=organisation).count(), people):
         held = [roles[number % len(roles)], roles[(number * 7 + 3) % len(roles)]][: 1 + number % 2]
         email = f"person{number}@{organisation.slug}.example"
         accounts.add_person(organisation, email=email, name=f"Person {number:03d} Example", roles=held, by=SYSTEM)
 
 
-def _playbooks(organisation: Organisation) -> None:
+def _playbooks(organisation: Organisation, many: int) -> None:
     moulds = list(
         Playbook.objects.filter(organisation=organisation, published__isnull=False).select_related("published")
     )
-    for number in range(len(moulds), PLAYBOOKS):
+    for number in range(len(moulds), many):
         old = moulds[number % len(moulds)]
         assert old.published is not None
         text = old.published.content.replace(old.slug, f"{old.slug}-{number}").replace(
@@ -184,9 +187,9 @@ def _playbooks(organisation: Organisation) -> None:
         playbooks.keep_shipped(organisation, text, parse(text), by=SYSTEM)
 
 
-def _places(copier: Copier, mould: Rollback) -> None:
+def _places(copier: Copier, mould: Rollback, services: int) -> None:
     """Make services like the mould's, each with production and staging; `places` numbers all environments."""
-    many, own = f"generate_series(1, {SERVICES}) k", str(mould.environment_id)
+    many, own = f"generate_series(1, {services}) k", str(mould.environment_id)
     names = {"slug": "'service-' || k", "name": "'Service ' || lpad(k::text, 3, '0')"}
     copier.copy("deployments_service", f"t.id = '{mould.service_id}'", many, names)
     for kind in ("production", "staging"):
@@ -241,8 +244,8 @@ def _releases(copier: Copier, mould: Rollback) -> None:
     )
 
 
-def _incidents(copier: Copier, mould: Rollback) -> None:
-    at = AT.format(k="k", most=INCIDENTS)
+def _incidents(copier: Copier, mould: Rollback, incidents: int) -> None:
+    at = AT.format(k="k", most=incidents)
     over = {
         "service_id": "service", "environment_id": "environment", "number": "10000 + k", "suspect_id": "newest",
         "title": "(array['Share links fail', 'Exports time out'])[1 + k % 2] || ' ' || k",
@@ -250,28 +253,31 @@ def _incidents(copier: Copier, mould: Rollback) -> None:
         "started_at": f"{at} - interval '9 minutes'", "declared_at": at, "resolved_at": f"{at} + interval '40 minutes'",
         "closed_at": f"{at} + interval '2 hours'",
     }  # fmt: skip
-    source = f"generate_series(1, {INCIDENTS}) k JOIN places ON place = k % (SELECT count(*) FROM places) + 1"
+    source = f"generate_series(1, {incidents}) k JOIN places ON place = k % (SELECT count(*) FROM places) + 1"
     copier.copy("incidents_incident", f"t.id = '{mould.incident_id}'", source, over)
     copier.copy(
         "incidents_affected",
         f"t.incident_id = '{mould.incident_id}'",
-        f"generate_series(1, {INCIDENTS}) k",
+        f"generate_series(1, {incidents}) k",
         {},
         ("id", "incident_id"),
     )
+
+
+def _subscribers(copier: Copier, subscribers: int) -> None:
     copier.cursor.execute(
         f"""INSERT INTO communications_subscription
               (id, organisation_id, address, asked_at, confirmed_at, paused_because)
             SELECT gen_random_uuid(), '{copier.organisation}', 'reader' || k || '@readers.example',
               now() - k * interval '5 hours', now() - k * interval '5 hours', ''
-            FROM generate_series(1, {SUBSCRIBERS}) k"""
+            FROM generate_series(1, {subscribers}) k"""
     )
 
 
-def _rollbacks(copier: Copier, mould: Rollback) -> None:
-    about = f"k % {INCIDENTS} + 1"
-    at = AT.format(k=about, most=INCIDENTS)
-    source = f"generate_series(1, {ROLLBACKS}) k JOIN places ON place = ({about}) % (SELECT count(*) FROM places) + 1"
+def _rollbacks(copier: Copier, mould: Rollback, rollbacks: int, incidents: int) -> None:
+    about = f"k % {incidents} + 1"
+    at = AT.format(k=about, most=incidents)
+    source = f"generate_series(1, {rollbacks}) k JOIN places ON place = ({about}) % (SELECT count(*) FROM places) + 1"
     here = {
         "service_id": "service",
         "environment_id": "environment",
@@ -287,13 +293,13 @@ def _rollbacks(copier: Copier, mould: Rollback) -> None:
         "beforehand_id": "null",
         "break_glass_id": "null",
     }
-    copier.copy("rollbacks_plan", f"t.id = '{mould.plan_id}'", f"generate_series(1, {ROLLBACKS}) k", {})
+    copier.copy("rollbacks_plan", f"t.id = '{mould.plan_id}'", f"generate_series(1, {rollbacks}) k", {})
     copier.copy("approvals_question", questions.format("t.id"), source, over)
     for table in OF_A_QUESTION:
         copier.copy(
             table,
             questions.format("t.question_id"),
-            f"generate_series(1, {ROLLBACKS}) k",
+            f"generate_series(1, {rollbacks}) k",
             {},
             ("id", "question_id", "seat_id"),
         )
@@ -306,10 +312,10 @@ def _rollbacks(copier: Copier, mould: Rollback) -> None:
     keys = ("id", "rollback_id", "step_id", "question_id")
     for table in OF_A_ROLLBACK:
         over = {"state": "'passed'", "wake_at": "null"} if table == "rollbacks_stage" else {}
-        copier.copy(table, f"t.rollback_id = '{mould.pk}'", f"generate_series(1, {ROLLBACKS}) k", over, keys)
+        copier.copy(table, f"t.rollback_id = '{mould.pk}'", f"generate_series(1, {rollbacks}) k", over, keys)
 
 
-def _record(copier: Copier, mould: Rollback) -> None:
+def _record(copier: Copier, mould: Rollback, incidents: int) -> None:
     """Tell of each incident what was told of the mould's, again and again."""
     copier.cursor.execute(
         f"""CREATE TEMP TABLE mould AS SELECT row_number() OVER (ORDER BY seq)::int AS place, * FROM timeline_event
@@ -317,14 +323,14 @@ def _record(copier: Copier, mould: Rollback) -> None:
     )
     copier.cursor.execute("SELECT count(*) FROM mould")
     (moulds,) = copier.cursor.fetchone()
-    at = AT.format(k="k", most=INCIDENTS) + " + i * interval '20 seconds'"
-    for first in range(1, INCIDENTS + 1, 200):
+    at = AT.format(k="k", most=incidents) + " + i * interval '20 seconds'"
+    for first in range(1, incidents + 1, 200):
         copier.cursor.execute(
             SEQUENCE.format(
                 organisation=copier.organisation,
                 at=at,
                 first=first,
-                last=min(first + 199, INCIDENTS),
+                last=min(first + 199, incidents),
                 events=EVENTS,
                 moulds=moulds,
             )

@@ -1,115 +1,137 @@
-"""What a page costs the web process: its own processor time, its queries and its bytes. Read within an instance.
+"""`python -m tests.benchmarks.pages FOLDER`: what each page costs in the demo, in a large company, and in ten of them.
 
-`bin/portal --data-dir DIR shell -v 0 -c "from tests.benchmarks import pages; pages.compare()"` fills an organisation of
-a running demo the first time (`filled.py`), and prints how many times as much each page costs then.
+The three instances begin as copies of one, so an address means the same thing in each. They run side by side and are
+asked in turn, so that noise hits all alike. They are made once, which takes some minutes, and stay in the folder.
 """
 
 from __future__ import annotations
 
+import argparse
 import json
 import re
-import time
-from collections.abc import Mapping
-from dataclasses import asdict, dataclass
-from html import unescape
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
+from typing import Any
 
-from django.conf import settings
-from django.db import connection
-from django.test import Client
-from django.test.utils import CaptureQueriesContext
-from django.urls import resolve, reverse
+from rollback_portal.instance.places import ROOT
+from tests.stories.demo import Instance
 
-from apps.accounts.access.tokens import create_token, revoke_token
-from apps.accounts.models import Organisation, Person
-from apps.incidents.models import Incident
-from tests.benchmarks import filled
-
-ROUNDS = 7
-LEFT_OUT = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
-SEARCHES = ("/services/?find=portal", "/people/?find=er", "/figures/?by=service", "/figures/?by=playbook")
-API = (
-    "services", "services?limit=200", "deployments", "incidents", "rollbacks", "rollback-log", "rollback-log?limit=200",
-    "playbooks", "playbooks?limit=200", "matrix", "channels", "roles", "people", "subscribers", "drills/coming",
-    "routes",
-    "connections", "on-call", "watches", "status-page",
-)  # fmt: skip
+TEAM = "motion-mavericks"
+COMPANIES = {"demo": 0, "large": 1, "tenfold": 10}  # how many large companies each holds
+UNFREEZING = ("--user", f"incident-commander@{TEAM}.example", "--second", f"technical-lead@{TEAM}.example")
+WARM, ROUNDS = 3, 9
+AIM = 1.5
+ID = re.compile(r"[0-9a-f-]{36}")
+Reader = subprocess.Popen[str]
 
 
 @dataclass(frozen=True)
 class Cost:
-    """`milliseconds` are those of the own processor, half of the readings took at most so many."""
+    """Half of the readings took at most `milliseconds`."""
 
     milliseconds: float
     queries: int
     kilobytes: float
 
 
-def compare(slug: str = "motion-mavericks") -> None:
-    """Print what each page costs in a filled organisation beside what it cost before."""
-    kept = Path(settings.DATA_DIR) / f"pages-of-{slug}.json"
-    organisation = Organisation.objects.get(slug=slug)
-    if not kept.exists():
-        before = {address: asdict(cost) for address, cost in costs(organisation).items()}
-        filled.fill(organisation)
-        kept.write_text(json.dumps(before))
-    print(table({address: Cost(**cost) for address, cost in json.loads(kept.read_text()).items()}, costs(organisation)))
+def main() -> None:
+    """Print the table."""
+    asked = argparse.ArgumentParser(prog="python -m tests.benchmarks.pages", description=__doc__)
+    asked.add_argument("folder", type=Path, help="where the three instances are kept")
+    asked.add_argument("--only", default="", help="a pattern: only the addresses in which it is found")
+    given = asked.parse_args()
+    folder = given.folder.resolve()
+    if not (folder / "made").exists():
+        make(folder)
+    with ExitStack() as stack:
+        instances = [stack.enter_context(running(folder / name)) for name in COMPANIES]
+        readers = [stack.enter_context(reading(instance)) for instance in instances]
+        addresses, *_ = [_said(reader) for reader in readers]
+        print(table({address: costs(readers, address) for address in addresses if re.search(given.only, address)}))
 
 
-def costs(organisation: Organisation) -> dict[str, Cost]:
-    """Return what each page costs an administrator, and each list a program of theirs."""
-    admin = Person.objects.filter(organisation=organisation, roles__slug="admin", active=True).order_by("created_at")[0]
-    token, secret = create_token(organisation, person=admin, by=admin, name="Benchmark")
-    incident = Incident.objects.filter(organisation=organisation).order_by("declared_at")[0]
-    browser = Client(SERVER_NAME="localhost")
-    browser.force_login(admin.user)
-    program = Client(SERVER_NAME="localhost", headers={"authorization": f"Bearer {secret}"})
-    advice = reverse("rollbacks:advice", args=[incident.pk])
-    found = {address: cost(browser, address) for address in (*SEARCHES, advice)}
-    found |= {route: cost(browser, address) for route, address in reached(browser).items()}
-    found |= {f"/api/v1/{address}": cost(program, f"/api/v1/{address}") for address in API}
-    revoke_token(token, by=admin)
-    return found
+def make(folder: Path) -> None:
+    """Let a demo run one rollback to its end, copy it, and fill the copies."""
+    folder.mkdir(mode=0o711)
+    (folder / "demo").mkdir(mode=0o711)
+    with running(folder / "demo") as demo:
+        _do(demo, f"filled.finished_rollback({TEAM!r})")
+    for name, companies in COMPANIES.items():
+        if companies:
+            subprocess.run(["cp", "-aL", folder / "demo", folder / name], check=True)
+            with running(folder / name) as copy:
+                copy.portal("unfreeze", "--all", "--reason", "A copy for a benchmark", *UNFREEZING)
+                _do(copy, f"filled.fill({TEAM!r}, {companies})")
+    (folder / "made").touch()
 
 
-def reached(reader: Client) -> dict[str, str]:
-    """Return one address of each page that links lead to, from the overview on, by the name of its route."""
-    waiting, known, found = ["/"], set[str](), dict[str, str]()
-    while waiting:
-        address = waiting.pop(0)
-        name = resolve(address.partition("?")[0]).view_name
-        if name in known:
-            continue
-        known.add(name)
-        answer = reader.get(address)
-        if answer.status_code == 200 and not answer.streaming and "html" in answer["Content-Type"]:
-            found[name] = address
-            links = re.findall(r'(?:href|hx-get)="(/[^"]*)"', unescape(answer.content.decode()))
-            waiting += [one for one in links if not LEFT_OUT.search(one)]
-    return found
+@contextmanager
+def running(folder: Path) -> Iterator[Instance]:
+    """Start the demo that lies in the folder."""
+    instance = Instance("demo", folder)
+    try:
+        instance.until_ready()
+        yield instance
+    finally:
+        instance.stop()
 
 
-def cost(reader: Client, address: str) -> Cost:
-    """Read an address once to warm up, then some times."""
-    with CaptureQueriesContext(connection) as queries:
-        answer = reader.get(address)
-    asked = len(queries)  # now: the next request forgets them
-    assert answer.status_code == 200, f"{address} answered {answer.status_code}"
-    times = []
-    for _ in range(ROUNDS):
-        began = time.process_time()
-        reader.get(address)
-        times.append(1000 * (time.process_time() - began))
-    return Cost(median(times), asked, len(answer.content) / 1000)
+@contextmanager
+def reading(instance: Instance) -> Iterator[Reader]:
+    """Start a reader within the instance."""
+    command = _shell(instance, f"from tests.benchmarks import page_reader; page_reader.answer({TEAM!r})")
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
+        yield reader
 
 
-def table(before: Mapping[str, Cost], after: Mapping[str, Cost]) -> str:
-    """Return the costs as a table in Markdown, what has grown most first."""
-    known = [(name, old, after[name]) for name, old in before.items() if name in after]
-    lines = [
-        f"| `{name}` | {new.milliseconds / old.milliseconds:.1f} | {old.milliseconds:.0f} → {new.milliseconds:.0f} "
-        f"| {old.queries} → {new.queries} | {old.kilobytes:.0f} → {new.kilobytes:.0f} |"
-        for name, old, new in sorted(known, key=lambda row: -row[2].milliseconds / row[1].milliseconds)
+def costs(readers: Sequence[Reader], address: str) -> list[Cost]:
+    """Return what an address costs each of the readers."""
+    rounds = [[_ask(reader, address) for reader in readers] for _ in range(WARM + ROUNDS)][WARM:]
+    return [
+        Cost(1000 * median(seconds for seconds, *_ in readings), readings[-1][1], readings[-1][2] / 1000)
+        for readings in zip(*rounds, strict=True)
     ]
-    return "\n".join(["| address | times | own processor ms | queries | kB |", "|---|---|---|---|---|", *lines])
+
+
+def table(found: Mapping[str, Sequence[Cost]]) -> str:
+    """Return the costs as a table in Markdown, what has grown most first, and how many are above the aim."""
+    times = {
+        address: [tenfold.milliseconds / each.milliseconds for each in smaller]
+        for address, (*smaller, tenfold) in found.items()
+    }
+    lines = ["| address | times the demo | times a large company | ms | queries | kB |", "|---|---|---|---|---|---|"]
+    for address in sorted(found, key=times.__getitem__, reverse=True):
+        figures = zip(*((one.milliseconds, one.queries, one.kilobytes) for one in found[address]), strict=True)
+        cells = [f"{one:.1f}" for one in times[address]] + [" → ".join(f"{one:.0f}" for one in row) for row in figures]
+        lines.append(f"| `{ID.sub('…', address)}` | {' | '.join(cells)} |")
+    demo, large = (sum(round(one, 1) > AIM for one in column) for column in zip(*times.values(), strict=True))
+    lines.append(f"\nOf {len(found)}, above {AIM} times the demo: {demo}; above {AIM} times a large company: {large}.")
+    return "\n".join(lines)
+
+
+def _do(instance: Instance, call: str) -> None:
+    subprocess.run(_shell(instance, f"from tests.benchmarks import filled; {call}"), check=True)
+
+
+def _shell(instance: Instance, code: str) -> list[str]:
+    return [str(ROOT / "bin" / "portal"), "--data-dir", str(instance.data), "shell", "-v", "0", "-c", code]
+
+
+def _ask(reader: Reader, address: str) -> Any:
+    print(address, file=reader.stdin, flush=True)
+    return _said(reader)
+
+
+def _said(reader: Reader) -> Any:
+    assert reader.stdout
+    if not (line := reader.stdout.readline()):
+        raise RuntimeError("A reader has ended without an answer; above stands why.")
+    return json.loads(line)
+
+
+if __name__ == "__main__":
+    main()
