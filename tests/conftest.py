@@ -19,7 +19,7 @@ from django.db import connection, connections
 from django.test import TransactionTestCase, client
 from django.test.client import store_rendered_templates
 
-from tests import emptying, template
+from tests import emptying, prepared_statements, template
 
 NUMBERS = itertools.count(1)
 pytest_plugins = ["tests.simulators", "tests.scheduling"]
@@ -63,6 +63,7 @@ def pytest_configure() -> None:
     hypothesis.settings.register_profile("busy", suppress_health_check=[hypothesis.HealthCheck.too_slow])
     hypothesis.settings.load_profile("busy")
     client.store_rendered_templates = keep_contexts_of_pages
+    prepared_statements.keep()
 
 
 def pytest_collection() -> None:
@@ -96,6 +97,7 @@ def numbered_at_once(request: pytest.FixtureRequest) -> None:
     """
     if "db" in request.fixturenames or request.node.get_closest_marker("django_db"):
         request.getfixturevalue("db")
+    prepared_statements.across_rollbacks = connection.in_atomic_block
     if connection.in_atomic_block:
         with connection.cursor() as cursor:
             cursor.execute("SET CONSTRAINTS event_is_chained IMMEDIATE")
