@@ -35,10 +35,12 @@ def test_a_backup_is_restored_into_a_new_folder(data: Path, plain_environment: d
     ]
     assert run(plain_environment, "audit", "verify", *elsewhere).returncode == 0
 
-    assert run(plain_environment, "person", "erase", *zoe, "--yes", *here).returncode == 0
-    again = run(plain_environment, "restore", str(file), "--yes", *here)  # in the place of what is there
+    assert run(plain_environment, "person", "erase", *zoe, "--yes", *elsewhere).returncode == 0
+    again = run(plain_environment, "restore", str(file), "--yes", *elsewhere)  # in the place of what is there
     assert "rollbacks are frozen" in again.stdout, again.stderr
     assert "was in the backup, and is erased again" in again.stdout
+    known = run(plain_environment, *elsewhere, "dbshell", "--", "-Atc", "SELECT instance FROM rollbacks_knownkeys")
+    assert known.stdout.strip() == Places(data / "copy").instance, "under the name of the first, no web process starts"
 
 
 def test_a_full_disk_is_not_called_a_broken_backup(tmp_path: Path) -> None:

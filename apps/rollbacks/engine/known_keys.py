@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass
 
 from django.conf import settings
+from django.db import connection
 from django.utils.crypto import salted_hmac
 
 from apps.providers.connections import credentials
@@ -60,20 +61,24 @@ def _compare(ours: Keys, known: KnownKeys, *, cookies: bool) -> None:
         )
 
 
-def renew(*, cookies: bool = False) -> None:
-    """Let the keys of this process be the known ones, because somebody has changed them on purpose.
-
-    `cookies`: their name as well, also where the keys are the same.
-    """
+def renew() -> None:
+    """Let the keys of this process be the known ones, because somebody has changed them on purpose."""
     try:
-        make_known(cookies=cookies)
+        make_known()
     except OtherKeys:
         KnownKeys.objects.filter(pk=1).update(**asdict(_ours()))
 
 
-def was_elsewhere() -> bool:
-    """Say whether the database was last used under another name, so from another data directory."""
-    return KnownKeys.objects.exclude(instance=settings.INSTANCE).exists()
+def known_name() -> str:
+    """Return the name that the cookies of this database carry; ours where it knows none yet."""
+    has_table = KnownKeys._meta.db_table in connection.introspection.table_names()
+    known = KnownKeys.objects.first() if has_table else None
+    return str(known.instance if known else settings.INSTANCE)
+
+
+def rename(instance: str) -> None:
+    """Let cookies carry another name, because the database has come from elsewhere."""
+    KnownKeys.objects.update(instance=instance)
 
 
 def differing(ours: Keys, known: Keys) -> list[str]:

@@ -54,10 +54,11 @@ class Command(BaseCommand):
         call_command("createcachetable", database=owner, verbosity=0)
         if owner == "owner":
             grant(owner)
-        if alone and known_keys.was_elsewhere():  # the original may have gone on, or still be running
-            restore_guard.hold_as_copy("another data directory")
+        if alone and known_keys.known_name() != settings.INSTANCE:
+            restore_guard.hold_as_copy("another data directory")  # the original may have gone on, or still be running
+            known_keys.rename(settings.INSTANCE)
         if new_keys:
-            known_keys.renew(cookies=alone)
+            known_keys.renew()
         self.stdout.write(f"PORTAL_INSTANCE={known_keys.make_known()}")  # a second machine takes the name over
         for organisation in Organisation.objects.all():
             publish_shipped(organisation)

@@ -16,6 +16,7 @@ from django.db import connection
 from apps.accounts.management.refusing import agreed
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people import erasure
+from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import hold_as_copy
 from apps.timeline.answers import Refused
 from apps.timeline.log import SYSTEM
@@ -40,9 +41,10 @@ class Command(BaseCommand):
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
         if there := _names_of_what_is_here():
             self._ask(there, options["yes"])
-        erased = erasure.erased_here()
+        erased, name = erasure.erased_here(), known_keys.known_name()
         about = backup.restore(path)
         call_command("prepare", new_keys=True, stdout=StringIO())  # those of the copy may have been changed since
+        known_keys.rename(name)  # a backup from elsewhere has another, with which no web process here would start
         hold_as_copy(f"a backup of {about.made_at}")
         self.stdout.write(
             f"Restored as of {about.made_at}: {Organisation.objects.count()} organisations, {Event.objects.count()} "
