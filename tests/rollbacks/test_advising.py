@@ -7,6 +7,7 @@ import pytest
 from apps.playbooks.definition.vocabulary import Wrong
 from apps.playbooks.matrix.matrix import Answers
 from apps.rollbacks.advice.advisor import advise, known_answers
+from apps.rollbacks.views.fitting_playbooks import fitting
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
@@ -60,6 +61,15 @@ def test_the_answers_lead_to_a_severity_and_to_ways_out_against_the_clock(incide
     assert (back.offer.name, back.offer.minutes, back.offer.who) == ("Whole release back", 8, "Founder must approve")
     assert (back.offer.lost, back.in_time, back.named) == ("38 links stop opening", True, True)
     assert {one.offer.way for one in rest} == {"hotfix", "later"}
+
+
+def test_a_playbook_of_another_service_is_neither_advised_nor_the_usual_one(incident):
+    theirs = BACK.replace("slug: back", "slug: of-the-shop\nfits: {services: [shop]}").replace(
+        "minutes: 3", "minutes: 1"
+    )
+    RevisionFactory(organisation=incident.organisation, content=theirs, published=True)
+    assert {one.offer.playbook for one in advise(incident, Answers(Wrong.ERRORS, 34)).advice.options} == {"back", ""}
+    assert [playbook.slug for playbook, _ in fitting(incident, "rollback")] == ["back", "of-the-shop"]
 
 
 def test_what_the_matrix_chooses_and_cannot_be_done_here_is_said(incident):

@@ -16,8 +16,8 @@ from apps.incidents.page.chart import measured as seen_from_outside
 from apps.incidents.page.situation import suspects_of, way_back
 from apps.playbooks.definition.placeholders import names_in, substitute
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.library import definition_of
-from apps.playbooks.models import Playbook, Revision
+from apps.playbooks.library import definition_of, read
+from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.base import Call, CheckResult
 from apps.providers.connections.credentials import KeysMissing, SealBroken, access
@@ -95,10 +95,9 @@ def _measured(text: ReadyText, incident: Incident) -> ReadyText:
 
 
 def _published(incident: Incident) -> Iterator[Definition]:
-    slugs = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
-    for revision in Revision.objects.filter(pk__in=slugs.values("published")).order_by("playbook__slug"):
-        definition = definition_of(revision)
-        if not definition.fits.services or incident.service.slug in definition.fits.services:
+    rows = Playbook.objects.filter(organisation_id=incident.organisation_id, published__isnull=False)
+    for _, definition in read(rows.order_by("slug")):
+        if definition.fits.is_for(incident.service.slug):
             yield definition
 
 

@@ -130,10 +130,14 @@ class Message:
 
 @dataclass(frozen=True)
 class Fits:
-    """Limits on where a shipped playbook is published; empty means everywhere its roles are connected."""
+    """For whom a playbook is written; a shipped one is published only there. Empty means for everybody."""
 
     organisations: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
+
+    def is_for(self, service: str) -> bool:
+        """Say whether it names this service, by its slug, or none."""
+        return not self.services or service in self.services
 
 
 EVERYWHERE = Fits()

@@ -14,7 +14,7 @@ WORDS: dict[str, tuple[str, str]] = {
     "name": ("Name", ""),
     "links": ("What to read beside it", ""),
     "contacts": ("Whom to call", ""),
-    "fits": ("Where it is published automatically", "Only for playbooks that come with the product."),
+    "fits": ("Who it is written for", "For other services it is offered last, and advised only where nothing else is."),
     "organisations": ("Organisations", "Short names, one a line. None means all."),
     "services": ("Services", "Short names, one a line. None means all."),
     "triggers": ("What should make you think of it", "A sentence, or a number that is too high."),

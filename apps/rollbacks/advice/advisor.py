@@ -70,7 +70,8 @@ def advise(incident: Incident, answers: Answers, now: datetime | None = None) ->
     target = way_back(incident, suspect)
     connected = incident.environment.connected_roles
     here = [one for one in published if runs_in(one.definition, incident.environment.kind)]
-    fitting = [one for one in here if one.definition.roles_used <= connected]
+    possible = [one for one in here if one.definition.roles_used <= connected]
+    fitting = [one for one in possible if one.definition.fits.is_for(incident.service.slug)] or possible
     back = _rollbacks(incident, target.deployment, fitting) if target else []
     return Advised(
         incident=incident,

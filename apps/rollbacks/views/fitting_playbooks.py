@@ -39,11 +39,16 @@ class PlaybookForm(forms.Form):
 
 
 def fitting(incident: Incident, kind: str) -> Fitting:
-    """Return the published playbooks of this kind whose connection roles the environment fills, the usual one first."""
+    """Return the published playbooks of this kind whose connection roles the environment fills, the usual one first.
+
+    Those that are written for other services come last.
+    """
     fits = [(playbook, definition) for playbook, definition, missing in _published(incident, kind) if not missing]
     if kind == "forward":  # the plain way comes first; a hotfix is chosen on purpose
-        return sorted(fits, key=lambda pair: len(pair[1].steps))
-    return sorted(fits, key=lambda pair: usual_first(pair[1]))
+        fits.sort(key=lambda pair: len(pair[1].steps))
+    else:
+        fits.sort(key=lambda pair: usual_first(pair[1]))
+    return sorted(fits, key=lambda pair: not pair[1].fits.is_for(incident.service.slug))
 
 
 def unfit(incident: Incident, kind: str) -> list[tuple[str, str]]:
