@@ -6,7 +6,7 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from django.core.management import CommandError
+from django.core.management import CommandError, call_command
 
 from rollback_portal.backup import _opened
 from rollback_portal.instance.places import Places
@@ -41,6 +41,12 @@ def test_a_backup_is_restored_into_a_new_folder(data: Path, plain_environment: d
     assert "was in the backup, and is erased again" in again.stdout
     known = run(plain_environment, *elsewhere, "dbshell", "--", "-Atc", "SELECT instance FROM rollbacks_knownkeys")
     assert known.stdout.strip() == Places(data / "copy").instance, "under the name of the first, no web process starts"
+
+
+def test_a_trial_that_nobody_puts_aside_is_refused_and_not_done_here(tmp_path: Path) -> None:
+    """In a container `manage.py` is called directly, without the command that makes the other folder."""
+    with pytest.raises(CommandError, match=r"--aside needs a Postgres of its own.* Nothing was changed"):
+        call_command("restore", tmp_path / "all.tar", "--aside", "--yes")
 
 
 def test_a_full_disk_is_not_called_a_broken_backup(tmp_path: Path) -> None:

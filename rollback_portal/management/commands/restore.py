@@ -38,6 +38,11 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Replace everything, bring the tables up to date, and say what follows."""
+        if options["aside"]:
+            raise CommandError(
+                "--aside needs a Postgres of its own, which this command cannot start. Nothing was changed. Prove the "
+                "backup with `rollback-portal restore --aside FILE`, on any machine."
+            )
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
         if there := _names_of_what_is_here():
             self._ask(there, options["yes"])
