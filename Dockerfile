@@ -4,12 +4,25 @@
 #   docker build --tag REGISTRY/rollback-portal:0.1.0 --label org.opencontainers.image.revision=$(git rev-parse HEAD) .
 ARG PYTHON=python:3.11-slim
 
-FROM ${PYTHON} AS build
+FROM ${PYTHON} AS packages
 COPY requirements.lock /tmp/requirements.lock
 RUN python -m venv --without-pip /opt/venv \
-    && python -m pip --python /opt/venv install --no-cache-dir --require-hashes --no-deps -r /tmp/requirements.lock \
-    # What fetches embedded servers is for machines without containers; here Postgres and Valkey are services of their own.
-    && python -m pip --python /opt/venv uninstall --yes py-rattler
+    && python -m pip --python /opt/venv install --no-cache-dir --require-hashes --no-deps -r /tmp/requirements.lock
+
+# Backup and restore need the client of Postgres 18, and Debian's is older. It comes from the builds that the lock names.
+FROM packages AS client
+WORKDIR /srv/portal
+COPY . .
+RUN /opt/venv/bin/python -m rollback_portal.instance.conda_forge programs.lock /tmp/programs /opt/postgres \
+    && mkdir --parents /opt/postgres/bin /opt/postgres/lib \
+    && cd /tmp/programs \
+    && cp bin/pg_dump bin/pg_restore bin/psql /opt/postgres/bin \
+    && ldd bin/pg_dump bin/pg_restore bin/psql | grep --only-matching '/tmp/programs/[^ ]*' | sort --unique \
+       | xargs cp --target-directory=/opt/postgres/lib
+
+# What fetches embedded servers is for machines without containers; here Postgres and Valkey are services of their own.
+FROM packages AS build
+RUN python -m pip --python /opt/venv uninstall --yes py-rattler
 
 FROM ${PYTHON}
 LABEL org.opencontainers.image.title="Rollback Portal" \
@@ -19,10 +32,11 @@ RUN python -m pip uninstall --yes --root-user-action=ignore setuptools wheel pip
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin portal \
     && install --directory --owner=10001 --group=10001 --mode=0700 /data
 COPY --from=build /opt/venv /opt/venv
+COPY --from=client /opt/postgres /opt/postgres
 WORKDIR /srv/portal
 COPY . .
 RUN /opt/venv/bin/python -m compileall -q apps rollback_portal
-ENV PATH=/opt/venv/bin:$PATH \
+ENV PATH=/opt/venv/bin:/opt/postgres/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     DJANGO_SETTINGS_MODULE=rollback_portal.settings \

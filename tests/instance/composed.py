@@ -1,6 +1,7 @@
 """Runs the commands of docker-compose.yml as the containers would, without Docker.
 
-Only what Docker itself provides is replaced: the addresses of the servers, the published port, and /tmp.
+Only what Docker itself provides is replaced: the addresses of the servers, the published port, /tmp, and the
+folder with the client of Postgres.
 """
 
 import os
@@ -22,8 +23,10 @@ GIVEN = re.compile(r"\$\{(\w+)(?::[-?]((?:[^{}]|\$\{[^}]*\})*))?\}")
 class Compose:
     """The services' commands and environments, with Docker's part filled in."""
 
-    def __init__(self, folder: Path, addresses: dict[str, str], secrets: dict[str, str], port: int) -> None:
-        self.folder, self.port = folder, port
+    def __init__(
+        self, folder: Path, addresses: dict[str, str], secrets: dict[str, str], port: int, client: Path
+    ) -> None:
+        self.folder, self.port, self._client = folder, port, client
         self._addresses, self._secrets = addresses, {**secrets, "PORTAL_PORT": str(port)}
 
     def environment(self, name: str) -> dict[str, str]:
@@ -32,7 +35,8 @@ class Compose:
         filled = {key: GIVEN.sub(self._fill, str(value)) for key, value in said.items()}
         filled = {key: value.replace("/tmp/", f"{self.folder}/") for key, value in filled.items()}
         ours = {key: value for key, value in self._addresses.items() if key in said}
-        basics = {key: os.environ[key] for key in ("PATH", "HOME", "LANG") if key in os.environ}
+        basics = {key: os.environ[key] for key in ("HOME", "LANG") if key in os.environ}
+        basics["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), str(self._client), os.environ["PATH"]])
         return {**basics, **filled, **ours, "PORTAL_DATA_DIR": str(self.folder)}
 
     def _fill(self, found: re.Match[str]) -> str:
@@ -60,6 +64,12 @@ class Compose:
         """Run a command where a service would, to its end."""
         env = self.environment(name)
         return subprocess.run(command, cwd=ROOT, env=env, capture_output=True, text=True, timeout=180)
+
+    def as_documented(self, line: str) -> "subprocess.CompletedProcess[str]":
+        """Run a line of the docs that begins with `docker compose run`; the files that it names lie in our folder."""
+        name, _, rest = line.removeprefix("docker compose run --rm -T ").partition(" ")
+        here = rest.replace("/tmp/", '"$HERE"/').replace("portal.tar", '"$HERE"/portal.tar')
+        return self.run(name, ["env", f"HERE={self.folder}", "sh", "-c", here])
 
     def start(self, name: str) -> "subprocess.Popen[bytes]":
         """Start a service and go on."""

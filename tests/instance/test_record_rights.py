@@ -17,6 +17,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from rollback_portal.instance.databases.servers import Servers
 from rollback_portal.instance.places import ROOT
 from tests.free_ports import a_free_port
 from tests.instance.composed import Compose
@@ -73,7 +74,7 @@ def compose(plain_environment: dict[str, str]) -> Iterator[Compose]:
         secrets = dict(line.split("=", 1) for line in (folder / ".env").read_text().splitlines())
         secrets["UVICORN_TIMEOUT_LAME_DUCK"] = "50"
         secrets["METRICS_TOKEN"] = "only-for-prometheus"
-        services = Compose(folder, driven.said, secrets, a_free_port())
+        services = Compose(folder, driven.said, secrets, a_free_port(), Servers(driven.places, {}).fetch())
         prepared = services.run("prepare", services.command("prepare"))
         assert prepared.returncode == 0, prepared.stderr
         yield services
@@ -256,3 +257,16 @@ def test_the_key_of_the_anchors_is_nowhere_in_the_database(addresses: dict[str, 
         )
         for (table,) in tables.fetchall():
             assert key not in str(line.execute(f'SELECT t::text FROM "{table}" t').fetchall())
+
+
+def test_the_documented_backup_is_made_and_restored(compose: Compose, addresses: dict[str, str]) -> None:
+    lines = (ROOT / "docs" / "operate.md").read_text().splitlines()
+    backup, restore = (line for line in lines if line.startswith("docker compose run --rm -T"))
+    made = compose.as_documented(backup)
+    assert made.returncode == 0, made.stderr
+    with psycopg.connect(addresses["DATABASE_URL"]) as line:
+        line.execute("UPDATE accounts_organisation SET name = 'Renamed since'")
+    restored = compose.as_documented(restore)
+    assert "2 organisations" in restored.stdout, restored.stderr
+    with psycopg.connect(addresses["DATABASE_URL"]) as line:
+        assert line.execute("SELECT name FROM accounts_organisation ORDER BY name").fetchall() == [("a",), ("b",)]
