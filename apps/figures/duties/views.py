@@ -18,8 +18,6 @@ from apps.figures.selection import Chosen, choose
 from apps.timeline import entries
 from apps.timeline.answers import Unacceptable
 
-MOST = 5000
-
 
 class PeriodForm(forms.Form):
     """From when until when; the last twelve months where nothing is said."""
@@ -35,7 +33,7 @@ def changes(request: Request) -> HttpResponse:
     chosen = _chosen(request, request.GET)
     rows = report.changes_in(chosen)
     if request.GET.get("format") == "csv":
-        found = report.lines(report.told(request.organisation, rows[:MOST]))
+        found = report.lines(report.told(request.organisation, rows))
         return csv_answer("changes.csv", report.COLUMNS, found, taken_by=request.person)
     page = leaf(request, rows, order="-approved_at", usual=50)
     days = {"since": chosen.since.isoformat(), "until": chosen.until.isoformat()}
