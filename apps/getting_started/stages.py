@@ -83,8 +83,8 @@ class Progress:
 
     @cached_property
     def first_with_playbook(self) -> tuple[Environment, Published] | None:
-        """A production with the first published playbook that fits it; the rest are read only where none fits these."""
-        places = chain(self.production, self.everywhere.iterator())
+        """A production with the first published playbook that fits it. Most often it is the first of them."""
+        places = chain(self.everywhere[:1], self.everywhere[1:])
         return next(((place, playbook) for place in places for playbook in published_for(place)), None)
 
     @cached_property

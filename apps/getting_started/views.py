@@ -114,7 +114,7 @@ def dry_run(request: Request) -> HttpResponse:
 def _page(request: Request, **forms: Any) -> HttpResponse:
     failed = any(form.errors for form in forms.values())
     there = Progress(request.person)
-    place = there.production[0] if there.production else None
+    place = there.everywhere.first()
     context = {
         "progress": there,
         "production": _with_what_they_lack(there.production),
