@@ -60,6 +60,13 @@ groups:
         annotations:
           summary: The audit log does not verify, or is not anchored.
           action: Run `audit verify` and `doctor`.
+      - alert: DiskIsFilling
+        expr: portal_disk_free_bytes < 1e9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Less than a gigabyte is left for the portal's data. With a full disk nobody can approve anything.
+          action: Make room in the data directory.
       - alert: BackupIsOld
         expr: portal_backup_age_seconds > 2 * 86400
         labels: {severity: warning}

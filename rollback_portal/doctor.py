@@ -20,6 +20,7 @@ from apps.rollbacks.engine.worker import alive, workers_alive
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.clock import database_now
 from apps.timeline.record import daily_check
+from rollback_portal import disk
 from rollback_portal.direct_database import why_pooled
 from rollback_portal.distribution import called
 from rollback_portal.health import broker
@@ -29,6 +30,7 @@ MUST_BE_ON = ("fsync", "synchronous_commit", "full_page_writes")
 OLDEST_POSTGRES = 180000
 ANCHORED_WITHIN_SECONDS = 120
 CLOCKS_APART_SECONDS = 5
+FULL_BYTES, FILLING_BYTES = 32_000_000, 1_000_000_000  # Postgres writes its log in files of 16 MB
 NAMED = 10  # of the secrets that cannot be opened
 
 
@@ -56,6 +58,7 @@ def examine() -> Iterator[Finding]:
         yield from _keys()
     except DatabaseError as away:
         yield Finding(ERROR, f"Postgres cannot be asked: {away}. Nothing can run until it answers.")
+    yield from _disk()
     yield from _webhooks()
     yield from _broker()
     yield from _settings()
@@ -188,6 +191,19 @@ def _anchors() -> Iterator[Finding]:
         )
     elif newest and not broken:
         yield Finding(OK, f"The record is anchored in {settings.ANCHOR_FILE}.")
+
+
+def _disk() -> Iterator[Finding]:
+    """A full disk still lets everything be read, so nothing else here would tell of it."""
+    if (free := disk.free_bytes()) is None:
+        return
+    left = f"{free // 1_000_000:,} MB are free in {settings.DATA_DIR}"
+    if free < FULL_BYTES:
+        yield Finding(ERROR, f"Only {left}: what is kept there cannot be written any more. Make room.")
+    elif free < FILLING_BYTES:
+        yield Finding(WARNING, f"Only {left}. Make room before it is full.")
+    else:
+        yield Finding(OK, f"{left}.")
 
 
 def _webhooks() -> Iterator[Finding]:

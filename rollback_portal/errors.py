@@ -10,6 +10,7 @@ from django.core.exceptions import RequestDataTooBig
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.template.loader import render_to_string
+from psycopg.errors import DiskFull
 
 from apps.accounts import middleware
 from apps.accounts.rest_api import TooOften, problem
@@ -17,6 +18,12 @@ from apps.timeline.answers import Forbidden, Unacceptable
 from rollback_portal.request_body import megabytes_of
 
 log = logging.getLogger("apps.errors")
+# The answer to a COMMIT may have been lost, or a later one of the same request refused: nothing is claimed about it.
+LOOK = "Look whether the last change was kept before you repeat it."
+WITHOUT_DATABASE = {
+    "away": f"The database does not answer at this moment. {LOOK}",
+    "full": f"The disk of the database is full. Whoever runs the portal has to make room there. {LOOK}",
+}
 
 
 def bad_request(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
@@ -54,30 +61,30 @@ def too_often(request: HttpRequest, exception: Exception | None = None) -> HttpR
 
 def broken(request: HttpRequest) -> HttpResponse:
     """Return an answer with nothing but a number that the log has too. Asks neither database nor session."""
-    if isinstance(sys.exc_info()[1], OperationalError | InterfaceError):
-        return _away(request)
+    error = sys.exc_info()[1]
+    if isinstance(error, OperationalError | InterfaceError):
+        return _without_database(request, "full" if isinstance(error.__cause__, DiskFull) else "away")
     number = uuid4().hex[:12]
     log.error("error %s: %s %s", number, request.method, ascii(request.path), extra={"request": request})
     if request.path.startswith("/api/"):
         told = "The portal made a mistake. Ask its operator to look for this number in the log."
         return problem(500, "broken", told, error=number)
-    return HttpResponse(_page(f"Its number in the log is {number}."), status=500)
+    return HttpResponse(_page(500, f"Its number in the log is {number}."), status=500)
 
 
-def _away(request: HttpRequest) -> HttpResponse:
-    """Say that the database is away; the answer to a COMMIT may have been lost, so nothing is claimed about it."""
-    told = "The database does not answer at this moment. Look whether the last change was kept before you repeat it."
-    log.error("the database is away: %s %s", request.method, ascii(request.path), extra={"request": request})
+def _without_database(request: HttpRequest, state: str) -> HttpResponse:
+    told = WITHOUT_DATABASE[state]
+    log.error("the database is %s: %s %s", state, request.method, ascii(request.path), extra={"request": request})
     api = request.path.startswith("/api/")
-    answer = problem(503, "database_away", told) if api else HttpResponse(_page(told), status=503)
+    answer = problem(503, f"database_{state}", told) if api else HttpResponse(_page(503, told), status=503)
     answer["Retry-After"] = "2"
     return answer
 
 
-def _page(reason: str) -> str:
+def _page(status: int, reason: str) -> str:
     """Return the page of a mistake; where even templates are broken, one plain sentence."""
     try:
-        return render_to_string("errors/500.html", {"reason": reason})
+        return render_to_string(f"errors/{status}.html", {"reason": reason})
     except Exception:
         log.exception("the page of a mistake could not be made")
         return f"<!doctype html><title>Rollback Portal</title><p>The portal made a mistake. {reason}</p>"

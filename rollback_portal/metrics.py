@@ -14,6 +14,7 @@ from django.conf import settings
 from django.contrib.auth.decorators import login_not_required
 from django.db import DatabaseError
 from django.db.models import Count, Min, QuerySet
+from django.db.models.functions import Coalesce
 from django.http import Http404, HttpRequest, HttpResponse
 from django.utils.crypto import constant_time_compare
 from prometheus_client import CollectorRegistry
@@ -31,6 +32,7 @@ from apps.rollbacks.states import ACTIVE, RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.clock import database_now
 from apps.timeline.record import daily_check
+from rollback_portal import disk
 from rollback_portal.distribution import VERSION
 from rollback_portal.health import broker
 
@@ -48,11 +50,13 @@ def metrics(request: HttpRequest) -> HttpResponse:
 
 
 class Portal(Collector):
-    """Reads everything anew each time. While Postgres is away it says that, and nothing else."""
+    """Reads everything anew each time. While Postgres is away it says that, and only what it knows without it."""
 
     def collect(self) -> Iterator[Metric]:
         """Yield each metric; about ten queries, each over rows that are still open."""
         yield _labelled("portal_info", "The version that runs.", ["version"], {VERSION: 1})
+        if (free := disk.free_bytes()) is not None:
+            yield GaugeMetricFamily("portal_disk_free_bytes", "Room left in the data directory of this machine.", free)
         try:
             found = list(_read())
         except DatabaseError:
@@ -71,7 +75,8 @@ def _read() -> Iterator[Metric]:
     yield GaugeMetricFamily("portal_workers", "Workers that are alive.", workers_alive())
     yield GaugeMetricFamily("portal_broker_up", "Whether the broker answers.", int(broker() == "up"))
     runs = Rollback.objects.filter(state__in=[*ACTIVE, RollbackState.AWAITING_APPROVAL])
-    yield from _waiting("portal_rollbacks", "Rollbacks that have not ended", runs, "state", "proposed_at", now)
+    since = Coalesce("approved_at", "proposed_at")  # what people took to agree is no wait of an approved one
+    yield from _waiting("portal_rollbacks", "Rollbacks that have not ended", runs, "state", since, now)
     asked = Question.objects.filter(state="open")
     yield from _waiting("portal_approval_requests", "Approval requests that are open", asked, "kind", "asked_at", now)
     notices = Notice.objects.filter(state__in=["waiting", "sending"], next_attempt_at__lte=now)
@@ -94,10 +99,10 @@ def _read() -> Iterator[Metric]:
 
 
 def _waiting(
-    name: str, about: str, rows: QuerySet, label: str, since: str, now: datetime  # type: ignore[type-arg]
+    name: str, about: str, rows: QuerySet, label: str, since: str | Coalesce, now: datetime  # type: ignore[type-arg]
 ) -> Iterator[Metric]:  # fmt: skip
     """Yield how many rows there are by `label`, and how old the oldest of each is."""
-    found = list(rows.order_by().values_list(label).annotate(Count("pk"), Min(since)))
+    found = list(rows.order_by().values_list(label).annotate(count=Count("pk"), oldest=Min(since)))
     yield _labelled(name, f"{about}.", [label], {value: count for value, count, _ in found})
     ages = {value: max(0.0, (now - oldest).total_seconds()) for value, _, oldest in found}
     yield _labelled(f"{name}_oldest_seconds", f"{about}: age of the oldest.", [label], ages)

@@ -52,6 +52,18 @@ def test_a_mistake_shows_a_number_that_the_log_has_and_nothing_else(
     assert b"ZeroDivision" not in answer.content
 
 
+@pytest.mark.parametrize(("state", "told"), [("53100", "disk of the database is full"), ("08006", "does not answer")])
+@pytest.mark.parametrize("address", ["/people/", "/api/v1/people"])
+def test_a_full_database_is_told_from_one_that_is_away(db: None, address: str, state: str, told: str) -> None:
+    try:
+        with transaction.atomic(), connection.cursor() as cursor:
+            cursor.execute(f"DO $$ BEGIN RAISE EXCEPTION USING ERRCODE = '{state}'; END $$")
+    except DatabaseError:
+        answer = errors.broken(RequestFactory().post(address))
+    assert (answer.status_code, told in answer.text) == (503, True)
+    assert "rollbacks continue" not in answer.text
+
+
 def test_where_even_templates_are_broken_one_sentence_is_left(settings: Any) -> None:
     settings.TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "DIRS": []}]
     answer = errors.broken(RequestFactory().get("/people/"))

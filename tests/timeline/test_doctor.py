@@ -11,7 +11,7 @@ from apps.accounts.models import Organisation
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.anchors.writer import anchor_due
 from apps.timeline.record import daily_check
-from rollback_portal import doctor
+from rollback_portal import disk, doctor
 from tests.timeline import forging
 
 
@@ -79,3 +79,9 @@ def test_a_webhook_that_takes_nothing_is_a_warning(told: Organisation, settings:
     assert "secret" not in "".join(found())
     webhooks.hand_on(lambda url, line: None)
     assert level_of("example.com took the newest anchors") == doctor.OK
+
+
+@pytest.mark.parametrize(("megabytes", "level"), [(0, doctor.ERROR), (500, doctor.WARNING), (5000, doctor.OK)])
+def test_a_disk_that_fills_is_told(db: None, monkeypatch: pytest.MonkeyPatch, megabytes: int, level: str) -> None:
+    monkeypatch.setattr(disk, "free_bytes", lambda: megabytes * 1_000_000)
+    assert level_of(f"{megabytes:,} MB are free") == level
