@@ -51,23 +51,26 @@ class Command(BaseCommand):
         call_command("prepare", new_keys=True, stdout=StringIO())  # those of the copy may have been changed since
         known_keys.rename(name)  # a backup from elsewhere has another, with which no web process here would start
         hold_as_copy(f"a backup of {about.made_at}")
+        again = self._erase_again(erased)  # before a word is written: whoever reads may have gone
         self.stdout.write(
             f"Restored as of {about.made_at}: {Organisation.objects.count()} organisations, {Event.objects.count()} "
             "entries of the record. The providers may be ahead of it, so rollbacks are frozen until somebody has "
             "looked: docs/operate.md, “After a restore”."
         )
-        self._erase_again(erased)
+        for sentence in again:
+            self.stdout.write(sentence)
 
-    def _erase_again(self, erased: list[UUID]) -> None:
-        """Erase whom the backup has brought back, as far as that is known here."""
-        back = Person.objects.filter(pk__in=erased, erased_at=None).select_related("organisation")
-        for person in back:
+    def _erase_again(self, erased: list[UUID]) -> list[str]:
+        """Erase whom the backup has brought back, as far as that is known here; returns what there is to say of it."""
+        if not erased:
+            return ["Whoever was erased after that moment is back. Erase them again: person erase EMAIL."]
+        said = []
+        for person in Person.objects.filter(pk__in=erased, erased_at=None).select_related("organisation"):
             try:
-                self.stdout.write(f"{erasure.erase(person, by=SYSTEM).name} was in the backup, and is erased again.")
+                said.append(f"{erasure.erase(person, by=SYSTEM).name} was in the backup, and is erased again.")
             except Refused as refusal:
                 self.stderr.write(f"Somebody who was erased is back: {person.email}. {refusal.message}")
-        if not erased:
-            self.stdout.write("Whoever was erased after that moment is back. Erase them again: person erase EMAIL.")
+        return said
 
     def _ask(self, there: list[str], yes: bool) -> None:
         if yes:
