@@ -25,6 +25,13 @@ def leave_the_log_alone(**_: Any) -> None:
     """Keep Celery from setting up a log of its own: the settings have said what is written, and how much."""
 
 
+@signals.celeryd_init.connect
+def say_everything_in_the_log(instance: Any, **_: Any) -> None:
+    """Leave out Celery's banner and turn its warnings into lines of the log, which a program may have to read."""
+    instance.quiet = True
+    logging.captureWarnings(True)
+
+
 @signals.beat_init.connect
 def say_that_nobody_needs_beat(**_: Any) -> None:
     """Tell whoever still starts Celery beat, as the Compose file once did, that it sends nothing any more."""

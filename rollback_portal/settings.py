@@ -283,10 +283,21 @@ LOGGING = {
         "line": {"format": "%(asctime)s %(levelname)s %(name)s %(message)s"},
         "json": {"()": "rollback_portal.json_lines.JsonLines"},
     },
-    "filters": {"links": {"()": "rollback_portal.log_masking.LinkFilter"}},
+    "filters": {
+        "links": {"()": "rollback_portal.log_masking.LinkFilter"},
+        # That it is not ready yet, or no longer, is an answer to whoever asks, and no error of the portal.
+        "readiness": {
+            "()": "django.utils.log.CallbackFilter",
+            "callback": lambda line: line.args != ("Service Unavailable", "/readyz"),
+        },
+    },
     "handlers": {"stderr": {"class": "logging.StreamHandler", "formatter": LOG_FORMAT, "filters": ["links"]}},
     "root": {"handlers": ["stderr"], "level": env.text("LOG_LEVEL", "WARNING")},
-    "loggers": {"apps": {"level": env.text("LOG_LEVEL", "INFO")}},
+    "loggers": {
+        "apps": {"level": env.text("LOG_LEVEL", "INFO")},
+        "django.request": {"filters": ["readiness"]},
+        "uvicorn.error": {"handlers": ["stderr"], "propagate": False},  # all that the server says, not only errors
+    },
 }
 
 # The engine's clocks, in seconds (reference numbers; tests scale them down).

@@ -4,6 +4,7 @@ that, with a role that owns nothing.
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -74,6 +75,7 @@ def compose(plain_environment: dict[str, str]) -> Iterator[Compose]:
         secrets = dict(line.split("=", 1) for line in (folder / ".env").read_text().splitlines())
         secrets["UVICORN_TIMEOUT_LAME_DUCK"] = "50"
         secrets["METRICS_TOKEN"] = "only-for-prometheus"
+        secrets["LOG_FORMAT"] = "json"
         services = Compose(folder, driven.said, secrets, a_free_port(), Servers(driven.places, {}).fetch())
         prepared = services.run("prepare", services.command("prepare"))
         assert prepared.returncode == 0, prepared.stderr
@@ -116,6 +118,9 @@ def test_the_services_run_become_healthy_and_stop_and_prometheus_finds_a_dead_wo
     said = (compose.folder / "worker.log").read_text()
     assert "Warm shutdown" in said, said
     assert "Traceback" not in said, said
+    of_the_web = [json.loads(line) for line in (compose.folder / "web.log").read_text().splitlines()]
+    assert {line["level"] for line in of_the_web} == {"info"}, "to start and to end is no error"
+    assert all(json.loads(line) for line in said.splitlines() if line and "Warm shutdown" not in line)
 
 
 def ready(compose: Compose) -> tuple[int, bool]:
