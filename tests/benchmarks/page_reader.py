@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import re
 import sys
 import time
@@ -25,6 +26,7 @@ API = "/api/"
 
 def answer(slug: str) -> None:
     """Say which addresses there are; then answer each address on the input with seconds, queries and bytes."""
+    logging.disable(logging.WARNING)  # of the addresses that are tried and need more to be told
     organisation = Organisation.objects.get(slug=slug)
     admin = Person.objects.filter(organisation=organisation, roles__slug="admin", active=True).order_by("created_at")[0]
     token, secret = create_token(organisation, person=admin, by=admin, name="Benchmark")
