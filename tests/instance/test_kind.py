@@ -50,6 +50,14 @@ def test_a_demo_that_an_earlier_version_started_as_an_installation_is_one(places
     assert kind.kind_of(places) == "demo"
 
 
+def test_the_usual_place_behind_a_link_has_one_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    link = tmp_path / "link"
+    link.symlink_to(tmp_path / "other disk")
+    monkeypatch.delenv("PORTAL_DATA_DIR")
+    monkeypatch.setattr(options, "usual_data", lambda: (link, tmp_path / "demo"))
+    assert options.data_directory(None, "up") == options.data_directory(link)
+
+
 def test_each_has_a_usual_place_and_an_old_demo_keeps_its_own(places: Places, data: Path) -> None:
     other = data / "other"
     assert options._usual("up", data, other) == data

@@ -44,11 +44,12 @@ def parse(mode: str, arguments: list[str]) -> Options:
 def data_directory(given: Path | None, mode: str = "") -> Path:
     """Return the data directory; what is relative is so to where the command was typed.
 
-    `mode` is `demo`, `up`, or nothing for a command that works on whichever there is.
+    `mode` is `demo`, `up`, or nothing for a command that works on whichever there is. Links are followed: under a
+    second name an instance would be taken for a copy of itself.
     """
     said = given or (Path(os.environ["PORTAL_DATA_DIR"]) if os.environ.get("PORTAL_DATA_DIR") else None)
     if said is None:
-        return _usual(mode, *usual_data())
+        return _usual(mode, *usual_data()).resolve()
     return (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / said.expanduser()).resolve()
 
 
