@@ -91,8 +91,8 @@ def test_more_steps_and_attempts_do_not_cost_more_queries(
 def test_the_timeline_beside_a_run_is_short_and_tells_what_people_need(stage: Stage, planned: Rollback) -> None:
     done = stage.run(stage.approve(planned))
     assert done.state == "succeeded"
-    context = run_page.context(run_page.told(done.pk))
-    lines = of_run(run_page.told(done.pk), context["plan"])
+    told = run_page.told(Rollback.objects.all()).get(pk=done.pk)
+    lines = of_run(told, run_page.context(told)["plan"])
     said = " ".join(f"{line.actor} {line.text}" for line in lines)
     assert len(lines) <= SHOWN
     for wanted in ("Ava approved", "Cleo approved", "Step 2 is done", "Succeeded: Roll back portal", "the gate lets"):

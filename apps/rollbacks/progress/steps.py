@@ -51,6 +51,11 @@ def rows_of(
     ]
 
 
+def outline_of(rollback: Rollback, steps: list[Step], plan: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return of each row only how its step stands, and what cancelling does to it. Nothing more is read."""
+    return [_outline(rollback, step, said) for step, said in zip(steps, plan["steps"], strict=True)]
+
+
 def in_versions(text: str, rollback: Rollback) -> str:
     """Return a provider's sentence with versions where it named its own ids of our deployments. One query, once."""
     return called_by_version(text, rollback.environment)
@@ -91,16 +96,19 @@ def support_of(step: Step) -> str:
     return registry.provider(step.provider).support if step.provider and step.state in IN_TROUBLE else ""
 
 
+def _outline(rollback: Rollback, step: Step, said: Mapping[str, Any]) -> dict[str, Any]:
+    row = {"position": step.position, "title": step.name, "state": step.state, "by_hand": step.kind == "human"}
+    if step.state not in UNDER_WAY or rollback.state in FINAL:
+        return {**row, "runs_on": ""}
+    return {**row, "runs_on": said_of(step, said), **(_long_call(step, said) or _limits(step))}
+
+
 def _row(rollback: Rollback, step: Step, said: Mapping[str, Any], log: list[dict[str, Any]]) -> dict[str, Any]:
     moving = step.state in UNDER_WAY and rollback.state not in FINAL
     counts = row_counts.shown(step.baseline) if step.kind == "check" else []
     used = (step.finished_at - step.started_at).total_seconds() if step.started_at and step.finished_at else None
     row = {
-        "position": step.position,
-        "title": step.name,
         "line": _line(rollback, step, said),
-        "state": step.state,
-        "by_hand": step.kind == "human",
         "to_do": said["instructions"] if step.kind == "human" and step.state in OPEN else "",
         "used": used,
         "usual": step.usual_seconds,
@@ -112,13 +120,12 @@ def _row(rollback: Rollback, step: Step, said: Mapping[str, Any], log: list[dict
         "counts": counts,
         "log": log,
         "log_label": f"What was sent and answered in step {step.position}",
+        "support": support_of(step),
     }
     if moving and (holds := hold_time.read(step.holding)):
         early = reverse("rollbacks:decision", args=[rollback.pk, step.position])
         row["holds"] = {"since": holds.since, "until": holds.done_at, "needed": holds.needed, "early": early}
-    row |= {"runs_on": said_of(step, said) if moving else "", "support": support_of(step)}
-    limits = _long_call(step, said) if moving else {}
-    return {**row, **(limits or _limits(step, moving)), **(_link(rollback, said) if step.state in OPEN else {})}
+    return {**row, **_outline(rollback, step, said), **(_link(rollback, said) if step.state in OPEN else {})}
 
 
 def _agreement(rollback: Rollback, step: Step, said: Mapping[str, Any], names: Mapping[str, str]) -> dict[str, str]:
@@ -212,10 +219,10 @@ def _proof(mark: str, text: str) -> dict[str, str]:
     return {"state": PROOF_MARKS.get(mark, mark), "fact": place, "text": rest}
 
 
-def _limits(step: Step, moving: bool) -> dict[str, Any]:
+def _limits(step: Step) -> dict[str, Any]:
     """Say when a step under way gives up, and what happens then."""
     since = step.applied_at or step.started_at
-    if not moving or since is None or not step.gives_up_seconds:
+    if since is None or not step.gives_up_seconds:
         return {}
     then = "and has then failed." if step.kind == "check" else "and asks you. Nothing is sent twice."
     return {"gives_up": then, "gives_up_at": since + timedelta(seconds=step.gives_up_seconds)}

@@ -20,7 +20,7 @@ from apps.rollbacks.engine.worker import workers_alive
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from apps.rollbacks.views.forms import FilterForm
-from apps.rollbacks.views.reader import found, own_page
+from apps.rollbacks.views.reader import found, found_alone, own_deeds, own_page
 from apps.timeline.live import stream
 
 
@@ -46,13 +46,13 @@ def rollback(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def rollback_stream(request: Request, pk: UUID) -> StreamingHttpResponse:
     """The page's stream."""
-    return streams.page_stream(request, "rollback", found(request, pk))
+    return streams.page_stream(request, "rollback", found_alone(request, pk))
 
 
 @require_GET
 def progress(request: Request, pk: UUID) -> HttpResponse:
     """The same fragments by a plain GET."""
-    return streams.poll(request, "rollback", found(request, pk))
+    return streams.poll(request, "rollback", found_alone(request, pk))
 
 
 @require_GET
@@ -73,16 +73,19 @@ def ballot(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def workers(request: Request, pk: UUID) -> HttpResponse:
     """Whether a worker is alive; with what follows for the reader's vote when that has changed since they looked."""
-    one = found(request, pk)
+    found_alone(request, pk)
     if request.GET.get("were") == str(int(workers_alive() > 0)):
         return HttpResponse(status=204)
-    return render(request, "rollbacks/_workers_again.html", own_page(request, one))
+    return render(request, "rollbacks/_workers_again.html", own_page(request, found(request, pk)))
 
 
 @require_GET
 def deeds(request: Request, pk: UUID) -> HttpResponse:
     """What the reader may do to the run, read again when something changed."""
-    return render(request, "rollbacks/_deeds_again.html", own_page(request, found(request, pk)))
+    one = found_alone(request, pk)
+    voted_on = one.state == "awaiting_approval"  # the bar of a phone has the ballot then
+    context = own_page(request, found(request, pk)) if voted_on else own_deeds(request.person, one)
+    return render(request, "rollbacks/_deeds_again.html", context)
 
 
 @require_GET
@@ -100,7 +103,7 @@ def seen(request: Request, pk: UUID) -> HttpResponse:
 @require_GET
 def plan(request: Request, pk: UUID) -> HttpResponse:
     """The exact canonical bytes, as people approve them."""
-    one = found(request, pk)
+    one = found_alone(request, pk)
     answer = HttpResponse(bytes(one.plan.canonical), content_type="application/json")
     answer["Content-Disposition"] = f'inline; filename="plan-{one.plan_hash[:12]}.json"'
     return answer

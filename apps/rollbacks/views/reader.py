@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
+from django.db.models import QuerySet
 from django.http import QueryDict
 from django.urls import reverse
 from django.utils import timezone
@@ -21,10 +23,13 @@ from apps.approvals.rules.seats import listed
 from apps.approvals.working_alone import may_work_alone
 from apps.incidents.page.situation import strip
 from apps.rollbacks import paused_runs, permissions
-from apps.rollbacks.effects import Standing
+from apps.rollbacks.effects import Standing, standing_of
 from apps.rollbacks.interventions.options import what_cancelling_does
+from apps.rollbacks.interventions.resume_point import step_in_question
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.title import title_of_run
+from apps.rollbacks.progress.left_on import marked, what_is_on
+from apps.rollbacks.progress.steps import outline_of
 from apps.rollbacks.states import ACTIVE, UNDER_WAY
 from apps.rollbacks.views.run_page import context, told
 from apps.timeline.answers import Missing
@@ -132,12 +137,35 @@ def _kept(step: Mapping[str, Any], standing: Standing) -> str:
 
 def found(request: Request, pk: UUID) -> Rollback:
     """Return the rollback with what its page reads. Raises Missing for a foreign or unknown one, or Forbidden."""
+    return _found(request, pk, told(Rollback.objects.visible_to(request.person)))
+
+
+def found_alone(request: Request, pk: UUID) -> Rollback:
+    """Return it as `found` does, for what an open page asks again and again: with its plan and environment only."""
+    return _found(request, pk, Rollback.objects.visible_to(request.person).select_related("plan", "environment"))
+
+
+def _found(request: Request, pk: UUID, among: QuerySet[Rollback]) -> Rollback:
     try:
-        one = told(pk, Rollback.objects.visible_to(request.person))
+        one = among.get(pk=pk)
     except Rollback.DoesNotExist:
         raise Missing("There is no such thing here.") from None
     may(request.person, SEE_INTERNAL, one).or_refuse()
     return one
+
+
+def own_deeds(person: Person, one: Rollback) -> dict[str, Any]:
+    """Return what the buttons of an approved run need. Every reader asks after every event, so nothing else is read."""
+    plan, steps = json.loads(bytes(one.plan.canonical)), list(one.steps.prefetch_related("attempts"))
+    on, standing = what_is_on(one, plan, steps), standing_of(steps)
+    rows = marked(outline_of(one, steps, plan), on)
+    return {
+        "rollback": one,
+        "standing": standing,
+        "step_now": step_in_question(one, steps, on),
+        "cancel": cancel_dialog(one, rows, standing),
+        "can": deeds_of(one, person, rows, standing),
+    }
 
 
 def own_page(request: Request, one: Rollback, given: QueryDict | None = None) -> dict[str, Any]:

@@ -43,14 +43,13 @@ DONE = frozenset({"succeeded", "skipped"})
 ASKED_ABOUT = frozenset({"pending", "running", "verifying", "unknown", "failed"})
 
 
-def told(pk: Any, among: QuerySet[Rollback] | None = None) -> Rollback:
-    """Return a rollback with everything its page reads beside it. Raises Rollback.DoesNotExist."""
-    rows = Rollback.objects.all() if among is None else among
+def told(rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Return these rollbacks with everything that their pages read beside them."""
     return rows.select_related(
         "organisation", "incident__service", "incident__environment__service", "incident__organisation", "service",
         "environment__service", "environment__freeze_switch", "target", "previous", "requester", "question__requester",
         "plan", "revision__playbook",
-    ).prefetch_related(*(f"question__{name}" for name in SEATED)).get(pk=pk)  # fmt: skip
+    ).prefetch_related(*(f"question__{name}" for name in SEATED))  # fmt: skip
 
 
 def context(rollback: Rollback) -> dict[str, Any]:
@@ -173,7 +172,7 @@ def fragments(key: str, audience: str) -> str:
     """Return the partials of the page, for the stream and the poll."""
     # The number is read first: what is shown is then never older than what each reader's own part is read again for.
     seen = stream.newest_seq(Rollback.objects.values_list("organisation_id", flat=True).get(pk=key))
-    rollback = told(key)
+    rollback = told(Rollback.objects.all()).get(pk=key)
     return render_to_string("rollbacks/_partials.html", {**context(rollback), "seen": seen})
 
 
