@@ -10,14 +10,18 @@ import hashlib
 import os
 import re
 import time
+from collections.abc import Iterable
 from functools import cache
+from pathlib import Path
 
 from django.conf import settings
 from django.contrib.staticfiles import finders
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
 from whitenoise.middleware import WhiteNoiseMiddleware
 from whitenoise.storage import CompressedStaticFilesStorage
+
+from rollback_portal.bundles import BUNDLES
 
 VERSIONED = re.compile(rf"^{re.escape(settings.STATIC_URL)}([0-9a-f]{{12}})/")
 # Other people's pages and installed apps remember these, so their addresses never change.
@@ -28,7 +32,7 @@ BEGAN = time.time()
 @cache
 def version() -> str:
     """Return what changes whenever a file does, and is the same in every process of one release."""
-    digest = hashlib.sha256()
+    digest = hashlib.sha256("".join(bundle.text for bundle in BUNDLES.values()).encode())  # their order counts
     found = {name: storage for finder in finders.get_finders() for name, storage in finder.list(None)}
     for name, storage in sorted(found.items()):
         with storage.open(name) as file:
@@ -63,13 +67,19 @@ class Middleware(WhiteNoiseMiddleware):
         that runs. They get the file that is there, and no browser keeps it as one of the version that was asked for.
         """
         asked, path = split(request.path_info)
-        file = self.find_file(path) if self.autorefresh else self.files.get(path)
-        if file is None:
-            answer: HttpResponseBase = self.get_response(request)
-            return answer
-        answer = self.serve(file, request)
-        if asked:
-            (_, place, _), *_ = file.alternatives
-            is_it = asked == version() and os.stat(place).st_mtime <= BEGAN
-            answer["Cache-Control"] = f"max-age={self.FOREVER}, public, immutable" if is_it else "no-store"
+        answer: HttpResponseBase
+        if (bundle := BUNDLES.get(path)) and request.method in {"GET", "HEAD"}:
+            answer = HttpResponse(bundle.text, bundle.content_type)
+            answer["Cache-Control"] = self._kept(asked, bundle.paths)
+        elif file := self.find_file(path) if self.autorefresh else self.files.get(path):
+            answer = self.serve(file, request)
+            if asked:
+                answer["Cache-Control"] = self._kept(asked, [file.alternatives[0][1]])
+        else:
+            answer = self.get_response(request)
         return answer
+
+    def _kept(self, asked: str, places: Iterable[str | Path]) -> str:
+        """Say for how long a browser may keep these files as those of the version that it asked for."""
+        is_it = asked == version() and all(os.stat(place).st_mtime <= BEGAN for place in places)
+        return f"max-age={self.FOREVER}, public, immutable" if is_it else "no-store"

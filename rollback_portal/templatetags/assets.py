@@ -1,48 +1,29 @@
-"""Which style sheets and scripts every page loads, in order; there is no build step."""
+"""How every page asks for its style sheets and scripts; bundles.py lists them."""
 
 from functools import cache
 
+from django.conf import settings
 from django.templatetags.static import static
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-SHEETS = (
-    *("layers", "tokens", "base", "shell", "card", "button", "form", "state", "approval", "steps", "chart"),
-    *("timeline", "table", "difference", "dialog", "rollback", "document", "editor"),
-)
-VENDOR = ("htmx.min", "hx-sse.min")
-SCRIPTS = (
-    *("words", "ticking", "relative-time", "count-down", "elapsed-time", "wall-clock", "time-bar", "local-times"),
-    "your-time",
-    "own-time-zone",
-    *(
-        "live-stream",
-        "live-indicator",
-        "page-state",
-        "announce",
-        "keep-open",
-        "log-tail",
-        "copy-button",
-        "theme-switch",
-    ),
-    *("dialogs", "menus", "unsaved-guard", "shortcuts", "request-errors", "fold-on-phone", "passkeys", "step-order"),
-    *("print-button", "sent-once"),
-    *("keep-typing", "code-margin", "pick-one", "search-address"),
-)
+from rollback_portal.bundles import ALL_SCRIPTS, ALL_SHEETS, Bundle
 
 
 @cache
 def stylesheets() -> SafeString:
     """Links to every style sheet; the one for paper does not hold up the screen."""
-    links = format_html_join(
-        "\n", '<link rel="stylesheet" href="{}">', ((static(f"css/{name}.css"),) for name in SHEETS)
-    )
+    links = format_html_join("\n", '<link rel="stylesheet" href="{}">', _addresses(ALL_SHEETS))
     return links + format_html('\n<link rel="stylesheet" href="{}" media="print">', static("css/print.css"))
 
 
 @cache
 def scripts() -> SafeString:
     """The theme before the first paint, everything else deferred, in order."""
-    names = [f"vendor/{name}.js" for name in VENDOR] + [f"js/{name}.js" for name in SCRIPTS]
-    deferred = format_html_join("\n", '<script defer src="{}"></script>', ((static(name),) for name in names))
+    deferred = format_html_join("\n", '<script defer src="{}"></script>', _addresses(ALL_SCRIPTS))
     return format_html('<script src="{}"></script>\n', static("js/theme.js")) + deferred
+
+
+def _addresses(bundle: Bundle) -> list[tuple[str]]:
+    """Return the address of a bundle; whoever works on its parts (DEBUG) gets each as it is now."""
+    return [(static(name),) for name in (bundle.parts if settings.DEBUG else [bundle.name])]

@@ -12,6 +12,7 @@ from django.templatetags.static import static
 from django.test import Client
 
 from rollback_portal import static_files
+from rollback_portal.bundles import BUNDLES, Bundle
 from rollback_portal.instance.places import ROOT
 
 FOR_EVER = "max-age=315360000, public, immutable"
@@ -34,6 +35,19 @@ def test_a_style_sheet_and_what_it_names_are_kept_for_ever(browser: Client) -> N
             named += 1
             assert browser.head(urljoin(address, reference))["Cache-Control"] == FOR_EVER
     assert named
+
+
+@pytest.mark.parametrize("bundle", BUNDLES.values(), ids=lambda bundle: bundle.name)
+def test_a_bundle_has_its_parts_in_order_and_is_kept_as_they_are(
+    bundle: Bundle, browser: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    answer = browser.get(static(bundle.name))
+    places = [answer.text.index(path.read_text()) for path in bundle.paths]
+    assert (places, answer["Cache-Control"]) == (sorted(places), FOR_EVER)
+    assert browser.get(static(bundle.name), headers={"Accept-Encoding": "gzip"})["Content-Encoding"] == "gzip"
+    assert browser.get(f"/static/0123456789ab/{bundle.name}")["Cache-Control"] == "no-store"
+    monkeypatch.setattr(static_files, "BEGAN", max(path.stat().st_mtime for path in bundle.paths) - 1)
+    assert browser.get(static(bundle.name))["Cache-Control"] == "no-store"
 
 
 def test_during_an_upgrade_the_other_versions_pages_find_files_that_nobody_keeps(browser: Client) -> None:

@@ -26,6 +26,7 @@ from django.utils import timezone  # noqa: E402
 from django.utils.safestring import mark_safe  # noqa: E402
 
 from rollback_portal import static_files  # noqa: E402
+from rollback_portal.bundles import BUNDLES  # noqa: E402
 
 BEGAN = float(os.environ.get("LIVE_SITE_BEGAN", "0"))
 JOURNAL = Path(os.environ.get("LIVE_SITE_JOURNAL", os.devnull))
@@ -92,6 +93,8 @@ async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:
     elif path == "/break/":
         globals()["stream_status"] = int(query["status"][0])
         await answer(send, 200, "ok")
+    elif bundle := BUNDLES.get(static_files.split(path)[1]):
+        await answer(send, 200, bundle.text, bundle.content_type)
     elif path.startswith("/static/"):
         file = settings.BASE_DIR / static_files.split(path)[1].lstrip("/")
         await answer(send, 200, file.read_bytes(), TYPES.get(file.suffix, "text/plain"))

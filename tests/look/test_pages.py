@@ -15,6 +15,7 @@ from django.utils import timezone
 from playwright.sync_api import Browser, BrowserContext, Page, expect
 
 from rollback_portal import gallery, static_files
+from rollback_portal.bundles import BUNDLES
 from tests.look.conftest import ROOT
 from tests.look.live_site import CSP
 from tests.stories.cast import COLOURS, RULES, SIZES, violations
@@ -34,18 +35,23 @@ class Gallery(SimpleHTTPRequestHandler):
         """A static file, or a page of the gallery by its name."""
         if self.path.startswith("/static/"):
             self.path = static_files.split(self.path)[1]
-            return super().do_GET()
-        body = render_to_string(f"gallery/{self.path.strip('/')}.html", gallery.sample(timezone.now())).encode()
+            bundle = BUNDLES.get(self.path)
+            return self.answer(bundle.text, bundle.content_type) if bundle else super().do_GET()
+        page = render_to_string(f"gallery/{self.path.strip('/')}.html", gallery.sample(timezone.now()))
+        return self.answer(page, "text/html; charset=utf-8")
+
+    def answer(self, text: str, content_type: str) -> None:
+        """Send a text, whole."""
+        body = text.encode()
         self.send_response(200)
         for name, value in (
-            ("Content-Type", "text/html; charset=utf-8"),
+            ("Content-Type", content_type),
             ("Content-Security-Policy", CSP),
             ("Content-Length", str(len(body))),
         ):
             self.send_header(name, value)
         self.end_headers()
         self.wfile.write(body)
-        return None
 
 
 @pytest.fixture(scope="module")
@@ -97,7 +103,8 @@ def test_axe_and_the_policy_find_nothing_and_nothing_runs_off_the_side(
     said: list[str] = []
     page.on("console", lambda message: said.append(message.text) if message.type in ("error", "warning") else None)
     page.on("pageerror", lambda error: said.append(str(error)))
-    page.goto(f"{address}/{name}", wait_until="networkidle")
+    page.goto(f"{address}/{name}")
+    page.evaluate("() => document.fonts.ready")
     found = barriers(page, RULES)
     page.emulate_media(color_scheme="dark")
     found += barriers(page, COLOURS)

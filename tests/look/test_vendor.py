@@ -8,9 +8,10 @@ import hashlib
 import re
 
 from django.template.loader import render_to_string
+from django.test import Client
 from django.utils import timezone
 
-from rollback_portal import gallery, static_files
+from rollback_portal import gallery
 from tests.look.conftest import ROOT
 
 STATIC = ROOT / "static"
@@ -26,14 +27,12 @@ def test_vendored_files_match_their_table() -> None:
         assert f"sha384-{base64.b64encode(digest).decode()}" == integrity
 
 
-def test_the_run_page_weighs_at_most_a_hundred_kilobytes_without_its_fonts() -> None:
+def test_the_run_page_is_ten_files_of_at_most_eighty_kilobytes_without_its_fonts() -> None:
     html = render_to_string("gallery/run.html", gallery.sample(timezone.now()))
     asked = re.findall(r'(?:href|src)="(/static/[^"#]+)', html)
-    names = {static_files.split(address)[1].removeprefix("/static/") for address in asked}
-    weight = len(gzip.compress(html.encode())) + sum(
-        len(gzip.compress((STATIC / name).read_bytes())) for name in names if not name.endswith(".woff2")
-    )
-    assert weight <= 100_000
+    files = [html.encode(), *(Client().get(one).getvalue() for one in set(asked) if not one.endswith(".woff2"))]
+    assert len(files) <= 10
+    assert sum(len(gzip.compress(file)) for file in files) <= 80_000
 
 
 def test_the_first_fonts_weigh_at_most_sixty_kilobytes() -> None:
