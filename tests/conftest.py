@@ -56,7 +56,8 @@ def pytest_configure() -> None:
     Clean up quickly as well, and give made-up values and open transactions the time that a busy machine needs.
     """
     settings.WHITENOISE_AUTOREFRESH = True  # else each of the many clients reads every static file first
-    settings.DATABASES["default"]["OPTIONS"]["options"] += " -c idle_in_transaction_session_timeout=0"
+    options = settings.DATABASES["default"]["OPTIONS"]
+    options["options"] += f" -c idle_in_transaction_session_timeout=0 {prepared_statements.PLANNED_ONCE}"
     sys.addaudithook(stay_on_this_machine)
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     TransactionTestCase._fixture_teardown = emptying.empty

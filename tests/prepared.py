@@ -11,9 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-from django.db import connection, transaction
-
 from tests import emptying
+from tests.unguarded import without_rules
 
 FRESH_SECONDS = 300.0  # older rows are made anew: much in the product asks how long ago something was
 COLUMNS = """
@@ -43,16 +42,16 @@ def prepared(name: str, make: Callable[[], Things]) -> Things:
         made_at, things = time.monotonic(), make()
         _KEPT[name] = _Kept(made_at, _keep(f"kept_{name}"), pickle.dumps(things))
         return things
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(f"{emptying.WITHOUT_RULES}; {kept.put_back}")
+    with without_rules() as cursor:
+        cursor.execute(kept.put_back)
     return pickle.loads(kept.things)  # type: ignore[no-any-return]
 
 
 def _keep(schema: str) -> str:
     """Copy every row there is into a schema of its own; returns the statements that put them back."""
     put_back = []
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(f"{emptying.WITHOUT_RULES}; DROP SCHEMA IF EXISTS {schema} CASCADE; CREATE SCHEMA {schema}")
+    with without_rules() as cursor:
+        cursor.execute(f"DROP SCHEMA IF EXISTS {schema} CASCADE; CREATE SCHEMA {schema}")
         for table in emptying.filled(cursor):
             cursor.execute(COLUMNS, [table.strip('"')])
             columns: Any = cursor.fetchone()[0]

@@ -6,6 +6,7 @@ psycopg as it is: the engine's pipelines rely on its forgetting.
 
 from psycopg._preparing import PrepareManager
 
+PLANNED_ONCE = "-c plan_cache_mode=force_generic_plan"  # among a few rows, one plan is as good as another
 across_rollbacks = False  # conftest.py says it for each test
 
 

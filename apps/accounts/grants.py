@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from typing import Any
 
@@ -23,7 +24,7 @@ Wanted = tuple[str, str, str]  # "app.model", the id of the thing, the right
 PERMIT = """
     INSERT INTO guardian_groupobjectpermission (group_id, content_type_id, object_pk, permission_id)
     SELECT wanted.group_id, kind.id, wanted.thing, permission.id
-      FROM unnest(%s::integer[], %s::text[], %s::text[], %s::text[]) AS wanted (group_id, kind, thing, codename)
+      FROM json_to_recordset(%s::json) AS wanted (group_id integer, kind text, thing text, codename text)
       LEFT JOIN django_content_type AS kind ON kind.app_label || '.' || kind.model = wanted.kind
       LEFT JOIN auth_permission AS permission
         ON (permission.content_type_id, permission.codename) = (kind.id, wanted.codename)
@@ -97,9 +98,11 @@ def _spelt(row: Any) -> Wanted:
 def _permit(missing: list[tuple[Any, Wanted]]) -> None:
     if not missing:
         return
-    rows = [(group, *what) for group, what in missing]
+    rows = [
+        {"group_id": group, "kind": kind, "thing": thing, "codename": right} for group, (kind, thing, right) in missing
+    ]
     with connection.cursor() as cursor:
-        cursor.execute(PERMIT, [list(column) for column in zip(*rows, strict=True)])
+        cursor.execute(PERMIT, [json.dumps(rows)])
 
 
 def gained_by(role: Role) -> set[str]:

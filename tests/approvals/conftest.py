@@ -15,6 +15,7 @@ from apps.approvals.questions import lifecycle
 from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.prepared import prepared
 
 BOTH: Mapping[str, Any] = {"all_of": ["founder", "client-success-lead"]}
 
@@ -52,6 +53,10 @@ def stale(browser: Client) -> None:
 @pytest.fixture
 def team(transactional_db: None) -> Team:
     """The cast, with rights that are committed."""
+    return prepared("team", _team)
+
+
+def _team() -> Team:
     organisation = OrganisationFactory(slug="mavericks")
     cast = {
         name: PersonFactory(organisation=organisation, name=name.capitalize(), roles=[role])

@@ -7,17 +7,15 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any
 
-from django.db import connection, transaction
-
 from apps.accounts.models import Organisation
 from apps.playbooks import library
 from apps.playbooks.definition.catalogue import Around, installed
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.linter import report
 from apps.playbooks.models import Revision
-from tests import emptying
 from tests.playbooks.examples import FULLEST, SMALLEST
 from tests.playbooks.factories import RevisionFactory
+from tests.unguarded import without_rules
 
 STEP = """\
   - name: Put part {0} back
@@ -48,8 +46,7 @@ def test_what_is_around_a_playbook_is_read_once(mavericks: Organisation, django_
 def test_a_text_in_which_a_name_was_erased_is_read_again(mavericks: Organisation) -> None:
     revision = RevisionFactory(organisation=mavericks, content=SMALLEST, published=True)
     (before,) = library.published_in(mavericks.pk)
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(emptying.WITHOUT_RULES)
+    with without_rules():
         Revision.objects.filter(pk=revision.pk).update(content=SMALLEST.replace("name: Portal", "name: Erased"))
     (after,) = library.published_in(mavericks.pk)
     names = [one.definition.name for one in (before, after)]

@@ -6,12 +6,11 @@ import time
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.db import connection, transaction
 from django.db.models import DateTimeField, F
 from django.utils import timezone
 
 from apps.rollbacks.models import Attempt, Rollback, Step
-from tests import emptying
+from tests.unguarded import without_rules
 
 
 def let_pass(rollback: Rollback, outside: Any) -> float:
@@ -29,8 +28,7 @@ def let_pass(rollback: Rollback, outside: Any) -> float:
 
 def grow_older(rollback: Rollback, passed: timedelta) -> None:
     """Let everything of a run have happened so much earlier."""
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(emptying.WITHOUT_RULES)
+    with without_rules():
         move_back(Rollback.objects.filter(pk=rollback.pk), passed)
         move_back(Step.objects.filter(rollback=rollback), passed)
         move_back(Attempt.objects.filter(rollback=rollback), passed)

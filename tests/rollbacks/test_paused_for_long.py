@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 import time_machine
-from django.db import DatabaseError, connection, transaction
+from django.db import DatabaseError, transaction
 from django.utils import timezone
 
 from apps.approvals.models import Question
@@ -15,16 +15,15 @@ from apps.approvals.questions import lifecycle as questions
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.answers import Forbidden, Refused
-from tests import emptying
 from tests.accounts.conftest import program, sign_in
 from tests.rollbacks.conftest import PLAYBOOK, Stage
 from tests.rollbacks.passing_time import move_back
+from tests.unguarded import without_rules
 
 
 def hours_pass(rollback: Rollback, hours: float) -> Rollback:
     """Let everything about the run be so much longer ago."""
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute(emptying.WITHOUT_RULES)
+    with without_rules():
         for rows in (
             Rollback.objects.filter(pk=rollback.pk), Attempt.objects.filter(rollback=rollback),
             Question.objects.filter(pk=rollback.question_id),
