@@ -13,6 +13,7 @@ TOGETHER = (
     "tests/acceptance/",
     "tests/security/test_matrix.py",
     "tests/providers/simulators/test_vercel_command_line.py",
+    "tests/providers/cluster/",
     "tests/look/",
     "tests/faults/test_tier0.py",
     "tests/released/",

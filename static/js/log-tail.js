@@ -16,6 +16,9 @@ customElements.define("log-tail", class extends HTMLElement {
   }
 
   follow() {
-    if (this.follows && this.log) this.log.scrollTop = this.log.scrollHeight;
+    // Before the next paint: to ask for the height at once would lay out the whole page anew for each log that a frame brings.
+    requestAnimationFrame(() => {
+      if (this.follows && this.log) this.log.scrollTop = this.log.scrollHeight;
+    });
   }
 });

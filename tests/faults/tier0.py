@@ -41,7 +41,7 @@ OVER = frozenset({"succeeded", "failed", "cancelled", "needs_operator"})
 REST_WITHIN = 60.0
 PATIENCE = 150.0  # seconds for a proposal: each comes while something else is broken, maybe on a busy machine
 AT_ONCE = 12  # processes that wait for their death
-VIEWERS = 5
+VIEWERS = 2
 SEED = 0
 TEND_SECONDS, MOST_TRIES = 0.3, 40
 

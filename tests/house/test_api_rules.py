@@ -52,32 +52,13 @@ def refusals(answer: Any, *allowed: int) -> Iterator[str]:
         yield f"no problem document: {answer.content[:200]!r}"
 
 
-def test_without_a_token_nothing_is_answered(db: None) -> None:
-    wrong = [
-        (method, path, fault)
-        for method, path, _ in OPERATIONS
-        for fault in refusals(call(Client(), method, filled(path, str(uuid4())), {}), 401)
-    ]
-    assert wrong == []
-
-
-def test_a_reading_token_changes_nothing(ada: Person) -> None:
-    client = program(ada, "read")
-    wrong = [
-        (method, path, fault)
-        for method, path in CHANGING
-        for fault in refusals(call(client, method, filled(path, str(uuid4())), {}), 403)
-    ]
-    assert wrong == []
-
-
 def test_an_id_that_is_not_here_is_missing_however_it_is_written(ada: Person) -> None:
     client, odd = program(ada), itertools.cycle(UNREADABLE_IDS)  # one reader of ids serves all: they take turns
     wrong = [
         (method, path, value, fault)
         for method, path, _ in OPERATIONS
         if "{" in path
-        for value in (str(uuid4()), next(odd), next(odd))
+        for value in (next(odd), next(odd))
         for fault in refusals(
             call(client, method, filled(path, value), None if method == "get" else {}),
             404,

@@ -97,7 +97,7 @@ def test_a_command_on_a_copy_of_a_live_directory_leaves_the_original_alone(
         pids = {name: pid_of(original.places, name) for name in ("postgres", "valkey")}
         copy = copy_of(original.places)
         try:
-            command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.data), "audit", "verify"]
+            command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.data), "showmigrations", "auth"]
             done = subprocess.run(command, env=plain_environment, capture_output=True, text=True)
             assert done.returncode == 0, done.stdout + done.stderr
             assert {name: pid_of(original.places, name) for name in pids} == pids

@@ -63,6 +63,12 @@ for letter in "ab":
     call_command("organisation", "create", f"{letter}-team", f"--name={letter}", f"--admin={letter}@example.com")
 call_command("audit", "key")
 """
+ERASURE = """
+from django.core.management import call_command
+call_command("person", "create", "zoe@example.com", "--organisation=a-team")
+call_command("person", "erase", "zoe@example.com", "--organisation=a-team", "--yes")
+call_command("audit", "verify")
+"""
 
 
 @pytest.fixture(scope="module")
@@ -203,15 +209,9 @@ def test_the_applications_role_erases_a_person_and_nothing_else(addresses: dict[
         assert line.execute("SELECT erases()").fetchone() == (False,), "only a function of the owner's can say so"
         with pytest.raises(psycopg.Error, match="Only somebody without access"):
             line.execute("SELECT erase_person(id) FROM accounts_person")
-    said = manage(
-        {**addresses, "DATABASE_OWNER_URL": ""}, "person", "create", "zoe@example.com", "--organisation=a-team"
-    )
-    assert "Added" in said
-    said = manage(
-        {**addresses, "DATABASE_OWNER_URL": ""}, "person", "erase", "zoe@example.com", "--organisation=a-team", "--yes"
-    )
+    said = manage({**addresses, "DATABASE_OWNER_URL": ""}, "shell", "--no-imports", "-c", ERASURE)
     assert "Erased person" in said
-    assert "with an erased name" in manage({**addresses, "DATABASE_OWNER_URL": ""}, "audit", "verify")
+    assert "with an erased name" in said
 
 
 def test_the_owner_is_stopped_by_the_triggers(addresses: dict[str, str]) -> None:

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from functools import cache
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlencode, urlsplit
@@ -24,6 +25,12 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 CLIENT_ID, CLIENT_SECRET = "rollback-portal", "s3cret-of-the-client"
 KEY_ID = "key-1"
+
+
+@cache
+def usual_key() -> rsa.RSAPrivateKey:
+    """Return the key of every service that is given no other: to make one takes longer than to sign in."""
+    return rsa.generate_private_key(public_exponent=65537, key_size=2048)
 
 
 @dataclass
@@ -45,7 +52,7 @@ class Provider:
     issuer: str = ""
     person: Account = field(default_factory=lambda: Account("sub-1", "nobody@elsewhere.example"))
     redirect_uris: set[str] = field(default_factory=set)
-    key: Any = field(default_factory=lambda: rsa.generate_private_key(public_exponent=65537, key_size=2048))
+    key: Any = field(default_factory=usual_key)
     codes: dict[str, dict[str, Any]] = field(default_factory=dict)
     access_tokens: dict[str, Account] = field(default_factory=dict)
     seen: list[tuple[str, dict[str, str]]] = field(default_factory=list)

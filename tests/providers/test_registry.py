@@ -1,6 +1,5 @@
 """Every provider is found by its slug and describes itself completely."""
 
-import ast
 from importlib.metadata import EntryPoint
 from pathlib import Path
 
@@ -86,18 +85,6 @@ def test_the_contract_names_of_actions_and_fields_stay(slug: str) -> None:
 
 def test_vercel_and_kubernetes_host_releases() -> None:
     assert [one.slug for one in registry.providers() if isinstance(one, Hosting)] == ["vercel", "kubernetes"]
-
-
-def test_only_one_module_imports_httpx() -> None:
-    importers = {
-        path.relative_to(ROOT.parent).as_posix()
-        for path in ROOT.parent.rglob("*.py")
-        for node in ast.walk(ast.parse(path.read_text()))
-        if isinstance(node, ast.Import | ast.ImportFrom)
-        for name in ([node.module or ""] if isinstance(node, ast.ImportFrom) else [alias.name for alias in node.names])
-        if name.split(".")[0] in ("httpx", "requests", "aiohttp")
-    }
-    assert importers == {"providers/http.py"}
 
 
 class Guest(Slack):

@@ -25,14 +25,14 @@ class Place:
 
 PLACES = {
     "partpulse": Place("partpulse", "PartPulse production", "incident-commander", ("on-call-engineer",)),
-    "derrimut": Place("derrimut", "Derrimut Platform production", "incident-commander", ("engineering-lead",)),
     "pulse": Place("pulse", "Pulse Messages production", "incident-commander", ("on-call-engineer",)),
 }
 
 
 def declare(page: Page, title: str) -> str:
     """Declare an incident in three fields; returns its path."""
-    page.goto(str(httpx.URL(page.url).join("/incidents/new/")))
+    if not page.url.endswith("/incidents/new/"):
+        page.goto(str(httpx.URL(page.url).join("/incidents/new/")))
     page.get_by_label("What is broken").fill(title)
     page.get_by_role("button", name="Declare the incident").click()
     expect(page.get_by_role("heading", level=1)).to_have_text(title)
@@ -44,6 +44,11 @@ def propose(page: Page, **asked: str) -> str:
     visible(page, "link", "^Propose rollback").click()
     for name, value in asked.items():
         page.locator(f"#input-{name}").fill(value)
+    return request_approval(page)
+
+
+def request_approval(page: Page) -> str:
+    """Send the proposal that stands on the page; returns the plan's path."""
     page.get_by_role("button", name="Request approval").click()
     expect(page.locator("[data-rollback-state]").first).to_have_attribute("data-rollback-state", "awaiting_approval")
     return httpx.URL(page.url).path

@@ -14,7 +14,6 @@ from playwright.sync_api import Browser, BrowserContext, ConsoleMessage, Page, R
 DESK: dict[str, Any] = {"viewport": {"width": 1440, "height": 900}}
 PHONE: dict[str, Any] = {
     "viewport": {"width": 360, "height": 640},
-    "device_scale_factor": 2,
     "has_touch": True,
     "is_mobile": True,
 }
@@ -87,12 +86,12 @@ class Cast:
 
     def token(self, role: str, *, team: str = TEAM) -> str:
         """Let somebody create a token for programs on their profile page, and return it."""
-        page = self.open(role, "/profile/", team=team)
-        page.get_by_label("What it is for").fill("stories")
-        for box in page.get_by_role("checkbox").all():
-            box.check()
-        page.get_by_role("button", name="Create the token").click()
-        return page.locator("[data-token]").inner_text().strip()
+        with self.open(role, "/profile/", team=team) as page:
+            page.get_by_label("What it is for").fill("stories")
+            for box in page.get_by_role("checkbox").all():
+                box.check()
+            page.get_by_role("button", name="Create the token").click()
+            return page.locator("[data-token]").inner_text().strip()
 
     def forget(self, *patterns: str) -> None:
         """Forgive complaints that belong to the story, such as a server that was killed; never a broken policy."""
@@ -171,6 +170,11 @@ def fits_the_width(page: Page) -> bool:
 def barriers(page: Page, rules: dict[str, Any] = RULES) -> list[str]:
     """Return what axe finds wrong with a page, one line for each finding."""
     return [f"{one['id']}: {[node['target'] for node in one['nodes']]}" for one in violations(page, rules)]
+
+
+def bring_axe(page: Page) -> None:
+    """Have axe in every document that this page will show: it is large, and is sent and compiled once."""
+    page.add_init_script(AXE_SCRIPT)
 
 
 def violations(page: Page, rules: dict[str, Any]) -> list[dict[str, Any]]:

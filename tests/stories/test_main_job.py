@@ -8,7 +8,7 @@ import httpx
 from playwright.sync_api import Page, expect
 
 from tests.stories.acts import approve, propose, until
-from tests.stories.cast import Cast, barriers, fits_the_width, stays_put, visible
+from tests.stories.cast import SHAPE, Cast, barriers, fits_the_width, stays_put, visible
 from tests.stories.demo import Demo, eventually
 
 
@@ -27,6 +27,9 @@ def test_the_main_job_from_the_alarm_to_the_way_forward(cast: Cast, demo: Demo) 
     approve(client_success)
     expect(founder.locator(".bar-facts")).to_contain_text("approval 2 of 2")
     approve(founder)
+    until(founder, "queued", "running")
+    for phone in (founder, client_success):
+        phone.close()  # every open page follows the run, and the machine has other work
     the_run_streams(commander)
     demo.quick()
 
@@ -69,8 +72,8 @@ def commander_is_refused_with_the_reason(page: Page, cast: Cast, path: str) -> N
     """Story 3: whoever asked cannot agree."""
     expect(page.locator("#rb-vote")).to_contain_text("You cannot approve your own request.")
     expect(page.get_by_role("button", name=re.compile("^Approve"))).to_have_count(0)
-    lead = cast.open("technical-lead", path)
-    expect(lead.locator("#rb-vote")).to_contain_text("This needs Founder or Client Success Lead")
+    with cast.open("technical-lead", path) as lead:
+        expect(lead.locator("#rb-vote")).to_contain_text("This needs Founder or Client Success Lead")
 
 
 def approvers_are_told(demo: Demo, path: str) -> None:
@@ -124,7 +127,7 @@ def what_stands_afterwards(page: Page, demo: Demo) -> None:
         assert mark in drawn
     expect(page.locator("#rb-timeline li")).not_to_have_count(0)
     assert page.locator("#rb-timeline li").count() <= 14
-    assert barriers(page) == []
+    assert barriers(page, SHAPE) == []
 
 
 def going_forward_again(commander: Page, cast: Cast, demo: Demo) -> None:
@@ -140,8 +143,9 @@ def going_forward_again(commander: Page, cast: Cast, demo: Demo) -> None:
     expect(commander.get_by_role("radio", name=re.compile("v2.31.1"))).to_be_checked()
     commander.get_by_role("button", name="Request approval").click()
     expect(commander.get_by_role("heading", level=1)).to_contain_text("Roll portal forward to v2.31.1")
-    lead = cast.open("technical-lead", httpx.URL(commander.url).path, phone=True)
-    approve(lead)
+    with cast.open("technical-lead", httpx.URL(commander.url).path, phone=True) as lead:
+        approve(lead)
+        until(lead, "queued", "running", "succeeded")
     until(commander, "succeeded")
     expect(commander.get_by_role("heading", level=1)).to_have_text("Roll portal forward to v2.31.1")
     assert demo.served() == pushed["deployment"]

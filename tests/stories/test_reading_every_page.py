@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from playwright.sync_api import Page
 
 from tests.stories.acts import propose_from
-from tests.stories.cast import PHONE, SHAPE, Cast, barriers, fits_the_width
+from tests.stories.cast import PHONE, SHAPE, Cast, barriers, bring_axe, fits_the_width
 from tests.stories.demo import Demo
 
 # Filters show the same page with fewer rows; drafts are looked at in playbooks/test_editor_in_browser.
@@ -18,17 +18,21 @@ WHO = {"admin": 25, "stakeholder": 2}  # and how many kinds of page each of them
 
 
 def test_every_page_that_somebody_reaches(cast: Cast, demo: Demo) -> None:
-    propose_from(cast.open("incident-commander"), "Notifications come twice")
+    with cast.open("incident-commander", "/incidents/new/") as page:
+        propose_from(page, "Notifications come twice")
     wrong: list[str] = []
     for role, least in WHO.items():
-        page = cast.open(role)
+        page = cast.open(role, "/profile/")
+        bring_axe(page)
         page.set_viewport_size(PHONE["viewport"])
         reached = []
         for path in walk(page, demo.url):
             reached.append(path)
             wrong += [f"{role} {path} {finding}" for finding in found_on(page)]
         assert len(reached) >= least, reached
+        page.close()
     page = cast.stranger(viewport=PHONE["viewport"])
+    bring_axe(page)
     for path in ("/accounts/login/", "/accounts/password/reset/", "/nowhere/"):
         page.goto(demo.url + path)
         wrong += [f"{path} {finding}" for finding in found_on(page)]

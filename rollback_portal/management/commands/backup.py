@@ -17,6 +17,7 @@ class Command(BaseCommand):
     """`backup FILE`: works while the portal runs."""
 
     help = "Write a backup of everything, secrets included, into one file. The portal can go on running."
+    requires_system_checks = []  # they read every address of the portal, and somebody waits
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Take the file."""

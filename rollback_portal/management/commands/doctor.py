@@ -19,6 +19,7 @@ class Command(BaseCommand):
     """
 
     help = "Look whether database, roles, migrations, worker, broker and settings are sound."
+    requires_system_checks = []  # they read every address of the portal, and somebody waits
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Take --worker."""

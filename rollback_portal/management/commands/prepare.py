@@ -27,6 +27,7 @@ class Command(BaseCommand):
     """`prepare [--demo] [--new-keys] [--alone]`: safe to repeat, also while an older version is running."""
 
     help = "Migrate with the owner's role, give the application's role its rights, hand out playbooks and rules."
+    requires_system_checks = []  # they read every address of the portal, and somebody waits
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         """Take --demo, --new-keys and --alone."""
