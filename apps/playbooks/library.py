@@ -9,11 +9,12 @@ from functools import lru_cache, partial
 from typing import Any
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.contrib.postgres.expressions import ArraySubquery
+from django.db.models import OuterRef, QuerySet, TextField
 from django.db.models.expressions import RawSQL
-from django.db.models.functions import Coalesce
+from django.db.models.functions import Cast, Coalesce
 
-from apps.accounts.models import Role
+from apps.accounts.models import Role, RoleHolding
 from apps.accounts.roles.unfilled import Need
 from apps.approvals.rules.procedures import Procedure
 from apps.deployments.models import Environment
@@ -73,19 +74,15 @@ def catalogue_for(organisation_id: Any, stale: Iterable[str] = ()) -> Catalogue:
 
 def _roles(organisation_id: Any) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
     """Return the keys of those who hold each role and could answer, and what each role may somewhere, by its slug."""
-    found: dict[str, set[str]] = {}
-    rights: dict[str, set[str]] = {}
+    able = RoleHolding.objects.filter(role=OuterRef("pk"), person__active=True, person__user__is_active=True)
     rows = Role.objects.filter(organisation_id=organisation_id).order_by()
-    able = ("holdings__person__active", "holdings__person__user__is_active")
-    for slug, may, there, person, here, signs_in in rows.values_list(
-        "slug", "rights", "grants__rights", "holdings__person", *able
-    ):
-        found.setdefault(slug, set()).update([str(person)] if here and signs_in else [])
-        rights.setdefault(slug, set()).update(may, there or ())
-    return (
-        {slug: frozenset(people) for slug, people in found.items()},
-        {slug: frozenset(each) for slug, each in rights.items()},
-    )
+    held = ArraySubquery(able.order_by().values(key=Cast("person", TextField())))
+    holders: dict[str, frozenset[str]] = {}
+    rights: dict[str, frozenset[str]] = {}
+    for slug, may, there, people in rows.values_list("slug", "rights", "grants__rights", held):
+        holders[slug] = frozenset(people)
+        rights[slug] = rights.get(slug, frozenset()).union(may, there or ())
+    return holders, rights
 
 
 def of_organisation(organisation_id: Any) -> QuerySet[Playbook]:

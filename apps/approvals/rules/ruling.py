@@ -6,8 +6,9 @@ in `strictness`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
@@ -164,12 +165,14 @@ def rules_in(organisation_id: Any, asked: Sequence[tuple[Situation, Own | None]]
         rules = [rule for rule in rules if not rule.demand.get("alone")]  # there is somebody else by now
     roles.sort(key=lambda role: role.slug)
     names = {role.slug: role.name for role in roles}
-    return [ruled(situation, own, _decided(rules, roles, situation, own), names) for situation, own in asked]
+    approvers = cache(partial(_approvers, organisation_id))
+    return [ruled(situation, own, _decided(rules, roles, situation, own, approvers), names) for situation, own in asked]
 
 
 def _decided(
-    rules: Sequence[Rule], roles: Sequence[Role], situation: Situation, otherwise: Own | None
-) -> Decision | None:
+    rules: Sequence[Rule], roles: Sequence[Role], situation: Situation, otherwise: Own | None,
+    approvers: Callable[[str, str], list[str]],
+) -> Decision | None:  # fmt: skip
     matching = [candidate_of(row, situation) for row in rules if matches(row, situation)]
     if otherwise:
         matching.append(otherwise.candidate())
@@ -183,7 +186,8 @@ def _decided(
         decision = decide([*matching, _somebody(alone, situation.right_of_its_own)])
     asks = decision is not None and seats(decision.demand)
     if situation.changes_production and not asks and not any(one.excuses for one in matching):
-        decision = decide([*matching, _second_person(roles, situation)])
+        place = situation.places[0]
+        decision = decide([*matching, _second_person(approvers(place.service, place.environment))])
     return decision
 
 
@@ -203,14 +207,17 @@ def _somebody(roles: Sequence[Role], right: str) -> Candidate:
     return Candidate(ALWAYS[right], {"any_of": may, "needed": 1}, own=True)
 
 
-def _second_person(roles: Sequence[Role], situation: Situation) -> Candidate:
+def _approvers(organisation_id: Any, service: str, environment: str) -> list[str]:
+    """Return the roles that may approve in a place. One query."""
+    where = SimpleNamespace(service_id=UUID(service), environment_id=UUID(environment))
+    return sorted(role.slug for role in roles_that_may(organisation_id, APPROVE, where))
+
+
+def _second_person(may: list[str]) -> Candidate:
     """Return the least that is asked about a start that changes production: somebody who may approve there.
 
     Where nobody may, it waits for a CTO, as a restore does.
     """
-    place = situation.places[0]
-    where = SimpleNamespace(service_id=UUID(place.service), environment_id=UUID(place.environment))
-    may = sorted(role.slug for role in roles_that_may(roles[0].organisation_id, APPROVE, where)) if roles else []
     return Candidate(SECOND_PERSON, {"any_of": may or ["cto"], "needed": 1}, own=True, due_minutes=DUE_MINUTES)
 
 

@@ -12,7 +12,8 @@ from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
-from apps.playbooks import library, permissions
+from apps.playbooks import permissions
+from apps.playbooks.definition.catalogue import installed
 from apps.playbooks.editor import drafts, sections, step_actions, unsaved
 from apps.playbooks.editor.edit_text import change_step
 from apps.playbooks.editor.step_form import StepForm
@@ -143,7 +144,7 @@ def _place(content: str, position: int) -> str:
 def _form(found: Playbook, content: str, position: int, data: QueryDict | None, seen: dict[str, Any]) -> StepForm:
     step, said = parse(content).steps[position - 1], reader.read(content).plain()["steps"][position - 1]
     offered = sections.offered_in(found.organisation_id, besides=found.slug)
-    return StepForm(step, said, library.catalogue_for(found.organisation_id), offered, data, initial=seen)
+    return StepForm(step, said, installed(), offered, data, initial=seen)
 
 
 def _read_along(
