@@ -68,8 +68,15 @@ groups:
           summary: Less than a gigabyte is left for the portal's data. With a full disk nobody can approve anything.
           action: Make room in the data directory.
       - alert: BackupIsOld
-        expr: portal_backup_age_seconds > 2 * 86400
+        expr: min by (job) (portal_backup_age_seconds) > 2 * 86400    # each machine knows of its own
         labels: {severity: warning}
         annotations:
           summary: The newest backup of the portal is two days old.
           action: Look at the job that runs `backup`.
+      - alert: NoBackupIsKnown    # leave it out where Postgres and the keys are backed up in another way
+        expr: max by (job) (portal_database_up) == 1 unless min by (job) (portal_backup_age_seconds)
+        for: 2d
+        labels: {severity: warning}
+        annotations:
+          summary: The portal has run for two days and knows of no backup.
+          action: Run `backup`, and have a job do so each day.
