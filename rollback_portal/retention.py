@@ -1,6 +1,6 @@
 """Throws away what has served its time. The record stays, and with it plans, votes, attempts and what people wrote.
 
-`KEEP_DAYS` changes how long: `log-lines=90,request-answers=2`. What probes and row counts keep stands beside them.
+`KEEP_DAYS` changes how long: `log-lines=90,request-answers=2`.
 """
 
 from __future__ import annotations
@@ -17,19 +17,31 @@ from django.db import connection
 from django.db.models import QuerySet
 
 from apps.accounts.models import IdempotentAnswer
-from apps.providers.models import Receipt
-from apps.rollbacks.models import LogLine
+from apps.providers.models import Delivery, Receipt
+from apps.rollbacks.models import LogLine, RowCount
 from apps.timeline.clock import database_now
 
 AT_ONCE = 5_000  # rows of one statement, so that nobody waits for it
+FOR_EVER = 36_500  # days; no calendar goes back as far as some people write for “never”
+# There are millions of them, and their index begins with the environment.
+OLD_ROUNDS = """
+    DELETE FROM checks_proberound WHERE id IN (
+        SELECT old.id FROM deployments_environment AS place CROSS JOIN LATERAL (
+            SELECT id FROM checks_proberound WHERE environment_id = place.id AND at < %(before)s LIMIT %(most)s) AS old
+        LIMIT %(most)s)
+"""
 
 
 @dataclass(frozen=True)
 class Passing:
-    """Something that is thrown away after some days. `throw` takes at most `AT_ONCE` rows and says how many it took."""
+    """Something that is thrown away after some days. `throw` takes at most `AT_ONCE` rows and says how many it took.
+
+    With fewer than the `least` days the portal would lose what it works with.
+    """
 
     days: int
     throw: Callable[[datetime], int]
+    least: int = 0
 
 
 def throw_away() -> int:
@@ -51,7 +63,9 @@ def days_kept() -> Mapping[str, int]:
         if name.strip() not in PASSING or not days.strip().isdecimal():
             known = ", ".join(PASSING)
             raise ImproperlyConfigured(f"KEEP_DAYS: “{said}” is not understood. Write name=days; names are {known}.")
-        given[name.strip()] = int(days)
+        if int(days) < (least := PASSING[name.strip()].least):
+            raise ImproperlyConfigured(f"KEEP_DAYS: “{said}” is too short. The least is {least}.")
+        given[name.strip()] = min(int(days), FOR_EVER)
     return {name: given.get(name, passing.days) for name, passing in PASSING.items()}
 
 
@@ -73,9 +87,21 @@ def _tries(before: datetime) -> int:
 
 
 def _delivered_bytes(before: datetime) -> int:
-    """The fingerprint stays, so that nobody can send the same delivery a second time."""
-    rows = Receipt.objects.filter(kept_at__lt=before).exclude(body=b"")
-    return Receipt.objects.filter(pk__in=list(rows.values_list("pk", flat=True)[:AT_ONCE])).update(body=b"")
+    return _delete(Receipt.objects.filter(kept_at__lt=before))
+
+
+def _deliveries(before: datetime) -> int:
+    return _delete(Delivery.objects.filter(taken_at__lt=before))
+
+
+def _probe_rounds(before: datetime) -> int:
+    with connection.cursor() as cursor:
+        cursor.execute(OLD_ROUNDS, {"before": before, "most": AT_ONCE})
+        return int(cursor.rowcount)
+
+
+def _row_counts(before: datetime) -> int:
+    return _delete(RowCount.objects.filter(counted_at__lt=before))
 
 
 def _log_lines(before: datetime) -> int:
@@ -95,5 +121,8 @@ PASSING: Mapping[str, Passing] = {
     "counted-tries": Passing(0, _tries),  # after their end
     "request-answers": Passing(7, _answers),  # what a repeated Idempotency-Key gets
     "delivered-bytes": Passing(30, _delivered_bytes),  # bodies of webhooks
+    "deliveries": Passing(400, _deliveries, least=7),  # that a webhook was taken; its sender may repeat it for days
+    "probe-rounds": Passing(8, _probe_rounds, least=1),  # “before the release” is a median of at most a week
+    "row-counts": Passing(30, _row_counts, least=1),  # what a database held before a release
     "log-lines": Passing(400, _log_lines),  # what a rollback sent and got, after its end
 }

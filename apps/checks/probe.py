@@ -28,7 +28,6 @@ WANTED = f"""least(3600, greatest({LEAST_SECONDS}, CASE WHEN jsonb_typeof(e.prob
              THEN (e.probe->>'every_seconds')::float ELSE {EVERY_SECONDS} END))"""
 TOGETHER_SECONDS = 0.5  # what ends within this time is written down together
 MOST = 2 * http.AT_ONCE  # environments under way in one process; the others are left to other workers
-KEPT = timedelta(days=8)  # "before the release" is a median of at most a week
 STEADY = timedelta(seconds=60)  # errors count as risen or fallen when they are so over this long
 
 
@@ -127,7 +126,6 @@ def _store(rounds: Sequence[Round]) -> list[ProbeRound]:
     """Keep what came back, all of it with one statement, and tell where it changes something."""
     made = ProbeRound.objects.bulk_create([_as_row(each) for each in rounds])
     places = {each.environment.pk: each.environment for each in rounds}
-    ProbeRound.objects.filter(environment__in=list(places), at__lt=timezone.now() - KEPT).delete()
     believe_addresses([(places[row.environment_id], row.version, row.at) for row in made if row.version])
     _tell_of_changes(places)
     return made

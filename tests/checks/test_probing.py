@@ -126,12 +126,6 @@ def test_a_probe_that_does_not_keep_its_pace_says_by_how_much(environment, every
     assert shown.measuring.startswith(said)
 
 
-def test_old_rounds_are_forgotten(environment):
-    rounds(environment, 0, ago=9 * 24 * 3600)
-    probe(environment)
-    assert ProbeRound.objects.count() == 1
-
-
 def test_the_series_is_thinned_to_what_a_chart_can_show(environment):
     rounds(environment, *([0] * 500 + [5] * 500))
     since = timezone.now() - timedelta(seconds=10_010)

@@ -33,7 +33,6 @@ from apps.timeline.clock import database_now
 
 EVERY = timedelta(minutes=15)
 RESTS_TIMES = 20  # as long as the last count took
-KEPT = timedelta(days=30)
 MIGRATES_WITHIN = timedelta(minutes=5)  # so long before a release goes live its migrations may have run
 LIMITS = frozenset(parameter.name for parameter in COMPARING)
 
@@ -118,7 +117,6 @@ def _claim(use: EnvironmentConnection, call: Call) -> tuple[RowCount, Connection
         mine = RowCount.objects.filter(environment_id=use.environment_id, question=question)
         if mine.filter(next_at__gt=now).exists():
             return None
-        mine.filter(counted_at__lt=now - KEPT).delete()
         row = RowCount.objects.create(
             organisation_id=use.organisation_id, environment_id=use.environment_id, question=question,
             counted_at=now, next_at=now + EVERY,
