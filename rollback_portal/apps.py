@@ -11,11 +11,12 @@ class PortalConfig(AppConfig):
     name = "rollback_portal"
 
     def ready(self) -> None:
-        """Load Celery once the settings stand, and say from whom files are taken and what is thrown away."""
+        """Load Celery once the settings stand, and say from whom files are taken and what workers do besides."""
         from apps.accounts.known_senders import is_known
         from apps.rollbacks.engine import worker
         from rollback_portal import (
             celery,  # noqa: F401  (loading it is the point)
+            clock_jumps,
             retention,
         )
         from rollback_portal.request_body import may_send_files
@@ -23,5 +24,6 @@ class PortalConfig(AppConfig):
         may_send_files(is_known)
         retention.days_kept()  # a wrong KEEP_DAYS is told now, and not by a worker in the night
         worker.every(3600, "what has served its time", retention.throw_away)
+        worker.every(3, "the clock", clock_jumps.Clock().look)
         gc.freeze()  # what is loaded now stays to the end, and is never looked through again
         gc.enable()

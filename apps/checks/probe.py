@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from django.db import connection, transaction
-from django.utils import timezone
 
 from apps.checks import events, http, readings, served_version
 from apps.checks.models import Probe, ProbeRound
 from apps.deployments.models import Environment
 from apps.deployments.production.witnesses import believe_addresses
 from apps.incidents.models import Incident
+from apps.timeline.clock import database_now
 from apps.timeline.log import SYSTEM, record
 
 EVERY_SECONDS, LEAST_SECONDS = 10.0, 2.0
@@ -64,7 +64,8 @@ def probe_due() -> int:
     with ThreadPoolExecutor(http.AT_ONCE, thread_name_prefix="probe") as threads:
         while True:
             if len(under_way) < MOST:
-                under_way += [_begin(place, threads) for place in claim(timezone.now(), MOST - len(under_way))]
+                now = database_now()
+                under_way += [_begin(place, threads, now) for place in claim(now, MOST - len(under_way))]
             if not under_way:
                 return stored
             wait([one for each in under_way for one in each.asked], TOGETHER_SECONDS)
@@ -78,7 +79,7 @@ def probe(environment: Environment) -> ProbeRound | None:
     if not environment.public_url:
         return None
     with ThreadPoolExecutor(http.AT_ONCE, thread_name_prefix="probe") as threads:
-        begun = _begin(environment, threads)
+        begun = _begin(environment, threads, database_now())
     return _store([begun])[0]
 
 
@@ -112,14 +113,14 @@ def _register_new(now: datetime) -> None:
     )
 
 
-def _begin(environment: Environment, threads: Executor) -> Round:
+def _begin(environment: Environment, threads: Executor, now: datetime) -> Round:
     visited = http.addresses(environment)
     visits = [threads.submit(http.visit, url) for url in visited]
     version = None
     if environment.serving:
         url = http.address(environment, environment.serving)
         version = visits[visited.index(url)] if url in visited else threads.submit(http.visit, url)
-    return Round(environment, timezone.now(), visits, version)
+    return Round(environment, now, visits, version)
 
 
 def _store(rounds: Sequence[Round]) -> list[ProbeRound]:
@@ -151,7 +152,7 @@ def _as_row(ended: Round) -> ProbeRound:
 
 def _tell_of_changes(places: Mapping[Any, Environment]) -> None:
     """Look with two queries at what all of them measured lately, and at those alone that seem to have changed."""
-    now = timezone.now()
+    now = database_now()
     measured = readings.lately(places, now - STEADY)
     for pk, was_failing in Probe.objects.filter(environment__in=list(places)).values_list("environment", "failing"):
         if pk in measured and _fails(places[pk], *measured[pk], was_failing) != was_failing:

@@ -113,10 +113,10 @@ def _newest(rounds: Sequence[Share], live_since: datetime | None) -> Share | Non
 
 
 def _is_old(environment: Environment, at: datetime, now: datetime) -> bool:
-    """Say whether a round is too old to tell how it is now: the next ones should have come since."""
+    """Say whether a round cannot tell how it is now: the next ones should have come since, or its clock was ahead."""
     every = (environment.probe or {}).get("every_seconds")
     seldom = timedelta(seconds=2.5 * min(every, 3600)) if isinstance(every, int | float) else FRESH
-    return now - at > max(FRESH, seldom)
+    return now - at > max(FRESH, seldom) or at > max(now, timezone.now()) + FRESH
 
 
 def readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:

@@ -17,6 +17,7 @@ from apps.detection.trigger import GAP, Seen, key_of
 from apps.incidents.health import Measurement
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import Level
+from apps.timeline.clock import is_recent
 
 
 def measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
@@ -31,7 +32,8 @@ def measurements(environments: Collection[Environment], now: datetime) -> Iterat
             if seen.value is None or (live_since and seen.at - _window(trigger) < live_since):
                 continue
             text = seen.text.rstrip(".")
-            yield watch.environment_id, Measurement(seen.value, trigger.above, text, seen.at, now - seen.at > GAP)
+            stale = not is_recent(seen.at, now, GAP)
+            yield watch.environment_id, Measurement(seen.value, trigger.above, text, seen.at, stale)
 
 
 def _tells_of_now(trigger: Trigger) -> bool:

@@ -22,6 +22,7 @@ from apps.playbooks.library import definition_of
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.as_rows import trigger_words
 from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.clock import database_now
 from apps.timeline.log import record
 
 
@@ -40,7 +41,7 @@ def begin(playbook: Playbook, environment: Environment, *, by: Person, severity:
         with transaction.atomic():
             watch = Watch.objects.create(
                 organisation_id=by.organisation_id, playbook=playbook, environment=environment, severity=severity,
-                person=by, look_at=timezone.now(),
+                person=by, look_at=database_now(),
             )  # fmt: skip
     except IntegrityError:
         raise Refused(f"{playbook.name} is watched in {environment} already. Nothing was changed.") from None

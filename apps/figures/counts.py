@@ -42,6 +42,7 @@ GROUPS = (MONTH, SERVICE, SEVERITY, PLAYBOOK)
 WHOLE = ""  # the grouping that has one group, of this name too
 # Who names no beginning declares from now on, which tells nothing of how long it took to notice.
 NAMED = timedelta(seconds=1)
+NO_TIME = timedelta()  # what took less saw a clock set back, and nobody knows how long it took
 
 
 @dataclass(frozen=True)
@@ -95,9 +96,9 @@ SUCCEEDED = Q(state=RollbackState.SUCCEEDED)
 ENDED = SUCCEEDED | Q(state=RollbackState.FAILED) | Q(state=RollbackState.CANCELLED, first_call_at__isnull=False)
 SOURCES: dict[str, Source] = {
     NOTICE.name: Source(incidents_of, Q(noticed__gt=NAMED), "noticed"),
-    DECIDE.name: Source(runs_of, Q(earlier=False), "decided"),
-    RECOVER.name: Source(runs_of, SUCCEEDED, "went_back"),
-    CLOSE.name: Source(incidents_of, Q(resolved_at__isnull=False), "lasted"),
+    DECIDE.name: Source(runs_of, Q(earlier=False, decided__gte=NO_TIME), "decided"),
+    RECOVER.name: Source(runs_of, SUCCEEDED & Q(went_back__gte=NO_TIME), "went_back"),
+    CLOSE.name: Source(incidents_of, Q(lasted__gte=NO_TIME), "lasted"),
     FALSE.name: Source(incidents_of, Q(alarm__right__isnull=False), good=Q(alarm__right=False)),
     SUCCESS.name: Source(runs_of, ENDED, good=SUCCEEDED & Q(relapsed=False)),
     LOSS.name: Source(runs_of, ENDED, good=~Q(question__losses=[])),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.db import connection
@@ -27,6 +27,11 @@ def standing_at(moment: datetime) -> Iterator[None]:
         yield
     finally:
         _standing.reset(token)
+
+
+def is_recent(moment: datetime, now: datetime, within: timedelta) -> bool:
+    """Say whether something was seen so short a time ago. Of what a wrong clock dated far ahead, the age is unknown."""
+    return abs(now - moment) < within
 
 
 def database_now() -> datetime:

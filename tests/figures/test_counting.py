@@ -164,3 +164,10 @@ def test_a_period_that_cannot_be_is_refused():
     for since, until in ((today, date(2026, 6, 1)), (date(1, 1, 1), None), (None, date(9999, 12, 31))):
         with pytest.raises(Unacceptable):
             period(since, until, today)
+
+
+def test_what_took_less_than_no_time_meets_no_target(past):
+    """A clock was set back meanwhile."""
+    past.rollback(past.incident(MAY, 2, -170), 1, -180)
+    found = values(report(chosen(past)).whole)
+    assert (found["recover"], found["close"], found["success"]) == ((None, 0), (None, 0), (100, 1))

@@ -123,6 +123,17 @@ def test_who_may_cancel_later_finds_the_dialog_on_the_page_that_is_open_already(
     assert 'id="cancel"' not in browser.get(page_of(running)).content.decode()
 
 
+def test_after_an_event_a_reader_gets_the_buttons_of_the_page_for_a_third_of_its_queries(
+    stage: Stage, stuck: Rollback, django_assert_max_num_queries: Any
+) -> None:
+    browser = sign_in(stage.rae)
+    with django_assert_max_num_queries(MOST_QUERIES // 3):
+        again = browser.get(page_of(stuck, "deeds/"))
+    page, parts = (re.sub(r'value="\w{64}"', "", html_of(one)) for one in (browser.get(page_of(stuck)), again))
+    assert "Review step 1" in parts
+    assert [part for part in re.split(r"</?hx-partial[^>]*>", parts) if part.strip() not in page] == []
+
+
 def test_a_step_that_is_still_to_come_says_what_it_does_and_not_how_to_undo_it(stage: Stage) -> None:
     page = html_of(sign_in(stage.rae).get(page_of(at_its_gate(stage, HOTFIX.replace(", reliability-partner", "")))))
     assert '<p class="step-line">Slack · text The hotfix goes out.</p>' in page

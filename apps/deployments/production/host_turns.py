@@ -10,10 +10,10 @@ from typing import Any, TypeVar
 
 from django.db import DatabaseError, transaction
 from django.db.models import F, Prefetch, Q
-from django.utils import timezone
 
 from apps.deployments.models import Environment, Pin
 from apps.deployments.production.host import HostSays, host_of
+from apps.timeline.clock import database_now
 
 logger = logging.getLogger(__name__)
 
@@ -56,7 +56,7 @@ def keep_each(answers: Sequence[tuple[Environment, T]], keep: Callable[[Environm
 @transaction.atomic
 def _claim(clock: str, every: timedelta) -> list[Any]:
     """Hold the rows for two statements only: rollbacks and approvals want them as well."""
-    now = timezone.now()
+    now = database_now()
     has_come = Q(**{clock: None}) | Q(**{f"{clock}__lte": now})
     due = Environment.objects.filter(has_come, connections__role="hosting").order_by(F(clock).asc(nulls_first=True))
     free = due.select_for_update(of=("self",), skip_locked=True, no_key=True)

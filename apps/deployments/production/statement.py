@@ -12,6 +12,7 @@ from django.utils.dateparse import parse_datetime
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import ADDRESS, HOST, REGISTRATION, RUN
 from apps.deployments.production.witnesses import is_named
+from apps.timeline.clock import is_recent
 
 CURRENT = timedelta(minutes=1)  # an older word is told with its age, and not as what is so now
 FOLLOWS = timedelta(minutes=1)  # after a change some servers may still answer with the release before
@@ -52,7 +53,7 @@ def state(environment: Environment, now: datetime | None = None) -> Statement:
         since=environment.live_since,
         witness=witnesses.get(environment.live_by, "") if live else "",
         seen_at=seen_at,
-        is_current=bool(seen_at and environment.live_by != REGISTRATION and now - seen_at < CURRENT),
+        is_current=bool(seen_at and environment.live_by != REGISTRATION and is_recent(seen_at, now, CURRENT)),
         percent=percent if percent != 100 else None,
         doubts=tuple(_doubts(environment, host, now)),
     )
@@ -69,7 +70,7 @@ def _doubts(environment: Environment, host: str, now: datetime) -> list[str]:
         found.append(f"{host} does not say what is live.")
     told = environment.address_says
     heard_at = parse_datetime(told["at"]) if told.get("version") else None
-    moved = environment.live_since is None or now - environment.live_since > FOLLOWS
-    if live and heard_at and moved and now - heard_at < CURRENT and not is_named(live, told["version"]):
+    moved = environment.live_since is None or not is_recent(environment.live_since, now, FOLLOWS)
+    if live and heard_at and moved and is_recent(heard_at, now, CURRENT) and not is_named(live, told["version"]):
         found.append(f"The public address answers with {told['version']}, not with {live.version}.")
     return found

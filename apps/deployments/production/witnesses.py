@@ -32,12 +32,14 @@ from apps.deployments.production.live_release import (
 )  # fmt: skip
 from apps.deployments.versions import SHORT_COMMIT, is_same, spellings
 from apps.providers.hosting import HostedDeployment, Live
+from apps.timeline.clock import is_recent
 from apps.timeline.log import SYSTEM, record
 
 logger = logging.getLogger(__name__)
 
 STEADY = timedelta(seconds=5)  # an answer of the public address that comes again sooner is no second one
 TELLS = timedelta(minutes=2)  # a host that answered within this time tells what is live; nobody else is believed
+WRONGLY_AHEAD = timedelta(seconds=30)  # more than the clocks of machines that are looked after differ
 Told = tuple[Environment, str, datetime]  # which version an address told, and when
 VERSION = re.compile(r"v?\d+(?:\.\d+)+[\w.+-]*", re.ASCII)
 
@@ -66,10 +68,11 @@ def offer_cause(ask: Callable[[Environment, Deployment], Cause]) -> None:
 def believe_host(environment: Environment, said: HostSays) -> Environment:
     """Keep what the host says is live and whether it holds new releases back. Returns the environment as it is then.
 
-    An answer to a question that was asked before the last change counts for nothing.
+    An answer to a question that was asked before the last change counts for nothing. A change that is dated far
+    ahead was written by a wrong clock, and holds up no answer.
     """
     row = locked(environment)
-    if row.live_seen_at and said.asked_at < row.live_seen_at:
+    if row.live_seen_at and said.asked_at < row.live_seen_at < timezone.now() + WRONGLY_AHEAD:
         return row
     if not said.problem or not row.host_says:
         usual = said.live.by_hand if said.live and open_pin(row) is None else None
@@ -93,6 +96,8 @@ def says_the_same(environment: Environment, said: HostSays) -> bool:
     """
     known = environment.host_says
     if said.problem or said.live is None or said.pinned or environment.open_pins or environment.live_by != HOST:  # type: ignore[attr-defined]
+        return False
+    if environment.live_seen_at and environment.live_seen_at > said.at + WRONGLY_AHEAD:
         return False
     by_hand = known.get("by_hand") if said.live.by_hand is None else said.live.by_hand
     return known == as_kept(said) | {"at": known.get("at"), "by_hand": by_hand}
@@ -141,7 +146,7 @@ def believe_addresses(told: Sequence[Told]) -> None:
 def believe_address(environment: Environment, version: str, at: datetime) -> None:
     """Keep which version the public address tells. It decides what is live only where no host can tell."""
     known = environment.address_says
-    if known.get("version") != version or at - datetime.fromisoformat(known["at"]) >= STEADY:
+    if known.get("version") != version or not is_recent(datetime.fromisoformat(known["at"]), at, STEADY):
         _believe_address(environment, version, at)
 
 
@@ -210,7 +215,7 @@ def host_tells(environment: Environment) -> bool:
     said = environment.host_says
     if not said.get("live") or said.get("problem") or host_of(environment) is None:
         return False
-    return timezone.now() - datetime.fromisoformat(said["at"]) < TELLS
+    return is_recent(datetime.fromisoformat(said["at"]), timezone.now(), TELLS)
 
 
 def as_kept(said: HostSays) -> dict[str, Any]:

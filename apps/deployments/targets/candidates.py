@@ -15,6 +15,7 @@ from apps.deployments.targets.fitness import Asked, Judged, judge
 from apps.deployments.targets.suspects import Suspect, suspects
 from apps.deployments.versions import spellings
 from apps.timeline.answers import Unacceptable
+from apps.timeline.clock import is_recent
 
 __all__ = ["Suspect", "Target", "known_good", "resolve_target", "suspects"]
 
@@ -118,7 +119,7 @@ def state_of(usable: bool | None, checked_at: datetime | None) -> str:
         return "unknown"
     if usable is False:
         return "unusable"
-    return "usable" if usable and timezone.now() - checked_at < FRESH else "unchecked"
+    return "usable" if usable and is_recent(checked_at, timezone.now(), FRESH) else "unchecked"
 
 
 def look_up(deployment: Deployment, host: HostSays | None) -> tuple[bool | None, str]:

@@ -148,5 +148,6 @@ def serving(world: World, project_id: str, position: int) -> dict[str, Any]:
     records = list(project["aliases"].values())
     record = records[min(position, len(records) - 1)]
     arrived = record["moved_at"] + state["simulation"]["edge_delay_seconds"] * 1000 <= now
-    deployment: dict[str, Any] = state["deployments"][record["deployment"] if arrived else record["before"]]
+    served = record["deployment"] if arrived or not record["before"] else record["before"]  # a clock may go back
+    deployment: dict[str, Any] = state["deployments"][served]
     return deployment

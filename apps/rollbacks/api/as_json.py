@@ -176,8 +176,9 @@ def logged(rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
 def log_row(rollback: Any) -> dict[str, str]:
     """Return one row of the rollback log, with the columns that a team's log on paper has. `logged` has read it."""
     duration = ""
-    if rollback.finished_at and rollback.approved_at:
-        duration = str(round((rollback.finished_at - rollback.approved_at).total_seconds()))
+    ended, began = rollback.finished_at, rollback.approved_at
+    if ended and began and began <= ended:  # else a clock was set back meanwhile
+        duration = str(round((ended - began).total_seconds()))
     return {
         "date": rollback.proposed_at.isoformat(),
         "environment": f"{rollback.service.slug} {rollback.environment.name}",

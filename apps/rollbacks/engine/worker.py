@@ -84,7 +84,8 @@ def beat() -> None:
 
 def alive() -> QuerySet[Worker]:
     """Return the worker processes that have beaten lately."""
-    return Worker.objects.filter(beat_at__gt=Now() - timedelta(seconds=FRESH_SECONDS))
+    lately = timedelta(seconds=FRESH_SECONDS)
+    return Worker.objects.filter(beat_at__gt=Now() - lately, beat_at__lt=Now() + lately)
 
 
 def workers_alive() -> int:

@@ -83,7 +83,8 @@ def look(before: Holding | None, holds: bool | None, now: datetime, needed: time
     if before is None:
         return Holding(needed, now, now if holds else None)
     passed = now - before.looked_at
-    unseen = passed if passed.total_seconds() > LATE_SECONDS + before.again_seconds else timedelta()
+    in_time = 0 <= passed.total_seconds() <= LATE_SECONDS + before.again_seconds  # less: the clock was set back
+    unseen = timedelta() if in_time else passed
     after = replace(before, looked_at=now, lost=before.lost + unseen)
     if holds is False:
         return replace(after, since=None)

@@ -16,6 +16,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from apps.timeline.anchors import lines, signatures
+from apps.timeline.clock import is_recent
 from apps.timeline.entries import moment
 from apps.timeline.models import Head
 from apps.timeline.record.verifier import Fault, erased_in, erasures, verify
@@ -73,7 +74,7 @@ def check_daily() -> Verdict | None:
         except BlockingIOError:
             return None
         before = newest()
-        if before and timezone.now() - datetime.fromisoformat(before.at) < EVERY:
+        if before and is_recent(datetime.fromisoformat(before.at), timezone.now(), EVERY):
             return None
         return _check()
 
