@@ -44,11 +44,6 @@ def propose(page: Page, **asked: str) -> str:
     visible(page, "link", "^Propose rollback").click()
     for name, value in asked.items():
         page.locator(f"#input-{name}").fill(value)
-    return request_approval(page)
-
-
-def request_approval(page: Page) -> str:
-    """Send the proposal that stands on the page; returns the plan's path."""
     page.get_by_role("button", name="Request approval").click()
     expect(page.locator("[data-rollback-state]").first).to_have_attribute("data-rollback-state", "awaiting_approval")
     return httpx.URL(page.url).path

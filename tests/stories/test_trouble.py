@@ -9,7 +9,7 @@ from typing import Any
 import httpx
 from playwright.sync_api import Page, expect
 
-from tests.stories.acts import PLACES, approve, request_approval, state_of, until
+from tests.stories.acts import PLACES, approve, propose_from, state_of, until
 from tests.stories.cast import Cast, stays_put, visible
 from tests.stories.demo import Demo, eventually
 
@@ -20,7 +20,7 @@ GONE = ("Failed to load resource", "ERR_", "htmx", "Failed to fetch", "AbortErro
 def test_a_rollback_that_everything_gets_in_the_way_of(cast: Cast, demo: Demo) -> None:
     asks = cast.open(PLACE.asks, "/incidents/new/", team=PLACE.team, phone=True)
     a_few_answers_lead_to_a_proposal(asks)
-    path = request_approval(asks)
+    path = propose_from(asks, "Messages arrive late")
     reads = cast.open(PLACE.agrees[0], path, team=PLACE.team)
     the_plan_changes_while_somebody_reads_it(asks, reads, demo)
     reads.goto(demo.url + path)
@@ -62,6 +62,7 @@ def a_few_answers_lead_to_a_proposal(phone: Page) -> None:
     advice.locator(".advised").get_by_role("button", name=re.compile("^Propose rollback to")).click()
 
     expect(phone.locator("main")).to_contain_text("What you decided is in the incident's timeline")
+    expect(phone.get_by_role("button", name="Request approval")).to_be_visible()
 
 
 def the_plan_changes_while_somebody_reads_it(asks: Page, reads: Page, demo: Demo) -> None:
@@ -76,7 +77,7 @@ def the_plan_changes_while_somebody_reads_it(asks: Page, reads: Page, demo: Demo
     expect(reads.get_by_role("button", name=re.compile("^Approve"))).to_have_count(0)
     assert reads.evaluate(never_left)
     reads.get_by_role("link", name="See the difference").click()
-    expect(reads.locator(".difference")).to_contain_text("Comes from v9.0.0")
+    expect(reads.locator(".difference")).to_contain_text("Step 2 has changed")
     demo.outside.do("vercel", "move", project=project, deployment=live)
     visible(asks, "button", "^Update plan").click()
     expect(asks.locator("main")).to_contain_text("updated the plan")
