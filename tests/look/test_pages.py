@@ -180,6 +180,15 @@ def test_keys_open_the_help_and_go_to_approve_without_pressing_it(opened: Open) 
     assert page.get_by_label("Type the service name").input_value() == "a"
 
 
+def test_a_script_that_fails_is_told_and_leaves_the_others_alone(opened: Open) -> None:
+    page = opened("now")
+    page.add_init_script("customElements.define('count-down', class extends HTMLElement {})")
+    with page.expect_event("pageerror") as told:
+        page.reload()
+    assert "count-down" in told.value.message
+    assert page.evaluate("customElements.get('pick-one') !== undefined")
+
+
 def test_the_reader_chooses_the_colours(opened: Open) -> None:
     page = opened("now", color_scheme="light")
     page.locator(".person-menu summary").click()

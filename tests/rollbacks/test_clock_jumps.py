@@ -71,8 +71,9 @@ def test_one_machine_that_was_ahead_holds_up_no_other(stage: Stage) -> None:
         assert (probe_due(), host_watch.look_due()) == (1, 1)
     host.forget()
     move_to(stage, "v2.30.4")
-    assert host_watch.look(stage.environment).live == stage.good
+    assert host_watch.look(stage.environment).live == stage.bad, "read before the last word, it may have asked before"
     stage.environment.refresh_from_db()
+    assert host_watch.look(stage.environment).live == stage.good
     for moment in (stage.environment.look_at, stage.environment.probes.get().next_at, ProbeRound.objects.get().at):
         assert moment < timezone.now() + timedelta(minutes=1)
 

@@ -68,11 +68,12 @@ def offer_cause(ask: Callable[[Environment, Deployment], Cause]) -> None:
 def believe_host(environment: Environment, said: HostSays) -> Environment:
     """Keep what the host says is live and whether it holds new releases back. Returns the environment as it is then.
 
-    An answer to a question that was asked before the last change counts for nothing. A change that is dated far
-    ahead was written by a wrong clock, and holds up no answer.
+    An answer to a question that was asked before the last change counts for nothing. Where a wrong clock has dated
+    that change ahead, the question came after it if `environment`, which was read before asking, has it already.
     """
     row = locked(environment)
-    if row.live_seen_at and said.asked_at < row.live_seen_at < timezone.now() + WRONGLY_AHEAD:
+    surely_after = _is_dated_ahead(row) and row.live_seen_at == environment.live_seen_at
+    if row.live_seen_at and said.asked_at < row.live_seen_at and not surely_after:
         return row
     if not said.problem or not row.host_says:
         usual = said.live.by_hand if said.live and open_pin(row) is None else None
@@ -89,6 +90,10 @@ def believe_host(environment: Environment, said: HostSays) -> Environment:
     return row
 
 
+def _is_dated_ahead(environment: Environment) -> bool:
+    return environment.live_seen_at is not None and environment.live_seen_at > timezone.now() + WRONGLY_AHEAD
+
+
 def says_the_same(environment: Environment, said: HostSays) -> bool:
     """Say whether the host said just this before, and nobody has changed since what is live.
 
@@ -97,7 +102,7 @@ def says_the_same(environment: Environment, said: HostSays) -> bool:
     known = environment.host_says
     if said.problem or said.live is None or said.pinned or environment.open_pins or environment.live_by != HOST:  # type: ignore[attr-defined]
         return False
-    if environment.live_seen_at and environment.live_seen_at > said.at + WRONGLY_AHEAD:
+    if _is_dated_ahead(environment):
         return False
     by_hand = known.get("by_hand") if said.live.by_hand is None else said.live.by_hand
     return known == as_kept(said) | {"at": known.get("at"), "by_hand": by_hand}
