@@ -23,7 +23,10 @@ class Flight:
 
 @dataclass(frozen=True)
 class Standing:
-    """The positions of a plan's steps, by what has become of them. Every step is in exactly one of the lists."""
+    """The positions of a plan's steps, by what has become of them. Every step is in exactly one of the lists.
+
+    `unproven` names some of the applied ones again: they were accepted, and their effect is still being looked for.
+    """
 
     applied: Sequence[int]
     partly: Sequence[int]
@@ -33,6 +36,7 @@ class Standing:
     undo_unseen: Sequence[int]
     put_back: Sequence[int]
     not_applied: Sequence[int]
+    unproven: Sequence[int] = ()
 
     @property
     def facts(self) -> list[tuple[str, str, datetime | None]]:
@@ -42,6 +46,7 @@ class Standing:
         ]
         cleared = [flight.position for flight in self.in_flight if not flight.until]
         named = (
+            ("sent, but not yet seen to work", self.unproven),
             ("partly done", self.partly),
             ("unclear", self.unclear),
             ("being checked", cleared),
@@ -51,7 +56,8 @@ class Standing:
             ("not done", self.not_applied),
         )
         rest = [(what, _steps(positions), None) for what, positions in named if positions]
-        return [("done", _steps(self.applied) if self.applied else "nothing", None), *rest, *flights]
+        done = [position for position in self.applied if position not in self.unproven]
+        return [("done", _steps(done) if done else "nothing", None), *rest, *flights]
 
 
 GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", "not_applied")
@@ -60,14 +66,17 @@ GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", 
 def standing_of(steps: Iterable[Step]) -> Standing:
     """Sort the steps of a run, which come with their attempts, by what has become of them. Reads nothing more."""
     sorted_out: dict[str, list[int]] = {name: [] for name in GROUPS}
-    flights = []
+    flights, verifying = [], set()
     for step in steps:
+        if step.state == StepState.VERIFYING:
+            verifying.add(step.position)
         attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
         if under_way := next((attempt for attempt in attempts if attempt.state in OPEN), None):
             flights.append(Flight(step.position, _until(under_way)))
         else:
             sorted_out[_became(step, attempts)].append(step.position)
-    return Standing(in_flight=flights, **sorted_out)
+    unproven = [position for position in sorted_out["applied"] if position in verifying]
+    return Standing(in_flight=flights, unproven=unproven, **sorted_out)
 
 
 def as_json(standing: Standing) -> dict[str, Any]:

@@ -243,6 +243,14 @@ def test_cancelling_says_before_and_after_what_was_applied_and_what_not(stage: S
     assert "Done: step 1 · not done: steps 2–4" in after
 
 
+def test_what_was_accepted_is_not_called_done_before_it_is_seen(stage: Stage) -> None:
+    stage.outside.settings("vercel", propagation_seconds=3600)
+    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+    stage.run(rollback, until=lambda run: run.steps.filter(state="verifying").exists())
+    page = html_of(sign_in(stage.rae).get(f"/rollbacks/{rollback.pk}/"))
+    assert "Done: nothing · sent, but not yet seen to work: step 1" in page
+
+
 def test_what_nobody_can_tell_is_called_unclear_and_not_untouched(stage: Stage, unseen: Rollback) -> None:
     standing = standing_of(unseen.steps.prefetch_related("attempts"))
     assert (standing.unclear, standing.not_applied) == ([1], [])
