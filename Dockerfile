@@ -35,7 +35,9 @@ COPY --from=build /opt/venv /opt/venv
 COPY --from=client /opt/postgres /opt/postgres
 WORKDIR /srv/portal
 COPY . .
-RUN /opt/venv/bin/python -m compileall -q apps rollback_portal
+# COPY keeps file modes, and a checkout made under a strict umask is unreadable for the portal user.
+RUN /opt/venv/bin/python -m compileall -q apps rollback_portal \
+    && chmod -R a+rX /srv/portal
 ENV PATH=/opt/venv/bin:/opt/postgres/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
