@@ -1,5 +1,6 @@
 """Programs that are no Python packages: conda-forge's builds, those that a lock file names, fetched when needed."""
 
+import fcntl
 import hashlib
 import os
 import subprocess
@@ -48,14 +49,14 @@ def fetched(lock: Path, names: str, who: Runner, otherwise: Path, *, instead: st
     """Return the folder of the programs that `lock` names, fetching them the first time.
 
     It is kept beside the Python packages, or in `otherwise` where `who` cannot get there: the builds know their own
-    place, so they are not copied. Raises Trouble when they cannot be fetched; `names` says what, and `instead` what
-    else one can do.
+    place, so they are not copied, and are reinstalled after a move. Raises Trouble when they cannot be fetched;
+    `names` says what, and `instead` what else one can do.
     """
     name = _name(lock)
     beside = Path(sys.prefix)
-    reached = who.reaches(beside) and ((beside / "programs" / name).exists() or os.access(beside, os.W_OK))
+    reached = who.reaches(beside) and (_is_installed(beside / "programs" / name) or os.access(beside, os.W_OK))
     place = (beside / "programs" if reached else otherwise) / name
-    if place.exists():
+    if _is_installed(place):
         return place
     place.parent.mkdir(exist_ok=True)
     place.parent.chmod(0o755)  # root hands the databases to somebody else
@@ -67,12 +68,38 @@ def fetched(lock: Path, names: str, who: Runner, otherwise: Path, *, instead: st
                 f"{names} could not be fetched from conda-forge. Nothing was started. Start again when it can be "
                 f"reached.{instead}\n{done.stderr.strip()[-600:]}"
             )
-        try:
-            made.rename(place)
-        except OSError:
-            if not place.exists():  # else another start was quicker
-                raise
+        _move_into_place(made, place)
     return place
+
+
+def _is_installed(prefix: Path) -> bool:
+    """Return whether `prefix` holds an installation that was made for this path.
+
+    Postgres has the absolute paths of its `lib` and `share` directories compiled in, so it breaks when the checkout
+    or data directory around it is moved or copied. Its pkg-config file records the path it was installed for.
+    """
+    pkg_config = prefix / "lib" / "pkgconfig" / "libpq.pc"
+    if not pkg_config.exists():
+        return prefix.exists()
+    original_prefix = pkg_config.read_bytes().partition(b"\n")[0].removeprefix(b"prefix=")
+    return os.path.exists(original_prefix) and prefix.samefile(os.fsdecode(original_prefix))
+
+
+def _move_into_place(staged: Path, prefix: Path) -> None:
+    """Rename `staged` to `prefix`, unless a concurrent start got there first.
+
+    A stale installation ends up next to `staged`, in the temporary directory that the caller deletes.
+    """
+    directory_fd = os.open(prefix.parent, os.O_RDONLY)
+    try:
+        fcntl.flock(directory_fd, fcntl.LOCK_EX)
+        if _is_installed(prefix):
+            return
+        if prefix.exists():
+            prefix.rename(staged.with_name("stale"))
+        staged.rename(prefix)
+    finally:
+        os.close(directory_fd)
 
 
 def _name(lock: Path) -> str:
