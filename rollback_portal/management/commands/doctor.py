@@ -22,9 +22,10 @@ class Command(BaseCommand):
     requires_system_checks = []  # they read every address of the portal, and somebody waits
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Take --worker."""
+        """Add the options. Django adds --skip-checks only to commands that run system checks."""
         parser.add_argument("--worker", action="store_true", help="only ask whether a worker is alive")
         parser.add_argument("--audit", action="store_true", help="only ask which packages have known flaws")
+        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Print what was found."""

@@ -30,7 +30,7 @@ class Command(BaseCommand):
     requires_system_checks = []  # they read every address of the portal, and somebody waits
 
     def add_arguments(self, parser: ArgumentParser) -> None:
-        """Take --demo, --new-keys and --alone."""
+        """Add the options. Django adds --skip-checks only to commands that run system checks."""
         parser.add_argument("--demo", action="store_true", help="make the demo's world as well")
         parser.add_argument(
             "--new-keys", action="store_true", help="SECRET_KEY or ENCRYPTION_KEYS were changed on purpose"
@@ -38,6 +38,7 @@ class Command(BaseCommand):
         parser.add_argument(
             "--alone", action="store_true", help="no other machine uses this database: take this one's keys and name"
         )
+        parser.add_argument("--skip-checks", action="store_true", help="no effect; accepted for compatibility")
 
     def handle(self, *args: Any, **options: Any) -> None:
         """Do it all, in this order."""
