@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-VERSION = "0.1.0"
+VERSION = "0.2.0"
 
 PACKAGE = Path(__file__).resolve().parent
 HOME = PACKAGE / "home"  # made when a wheel is built: it holds what a checkout has beside this package
