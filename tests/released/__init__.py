@@ -1,1 +1,1 @@
-"""What has been released goes on: its data, its API, its commands and settings, its addresses and its playbooks."""
+"""Backward compatibility with every released version: stored data, public interfaces and stored names."""

@@ -1,4 +1,4 @@
-"""Each released version in turn, unpacked once."""
+"""Provides each released version's snapshot, extracted once per session."""
 
 from __future__ import annotations
 
@@ -9,25 +9,33 @@ from typing import Any
 
 import pytest
 
-HERE = Path(__file__).parent
-FOLDERS = sorted(path.parent for path in HERE.glob("*/released.tar.xz"))
+SNAPSHOT_DIRS = sorted(path.parent for path in Path(__file__).parent.glob("*/released.tar.xz"))
 
 
 class Release:
-    """One released version: what it offered, and the data that it left."""
+    """The snapshot of a released version: its interfaces and the data of a demo instance."""
 
-    def __init__(self, folder: Path, unpacked: Path) -> None:
-        self.folder, self.unpacked = folder, unpacked
-        with tarfile.open(folder / "released.tar.xz") as archive:
-            archive.extractall(unpacked)
+    def __init__(self, snapshot_dir: Path, extracted_dir: Path) -> None:
+        self.snapshot_dir, self.extracted_dir = snapshot_dir, extracted_dir
+        with tarfile.open(snapshot_dir / "released.tar.xz") as archive:
+            archive.extractall(extracted_dir)
 
-    def told(self, name: str) -> Any:
-        """Return one of its JSON documents."""
-        packed = self.unpacked / name
-        return json.loads((packed if packed.exists() else self.folder / name).read_text())
+    def path(self, name: str) -> Path:
+        """Return the path of a snapshot file, whether it is in the archive or next to it."""
+        extracted = self.extracted_dir / name
+        return extracted if extracted.exists() else self.snapshot_dir / name
+
+    def load(self, name: str) -> Any:
+        """Parse one of the snapshot's JSON files."""
+        return json.loads(self.path(name).read_text())
+
+    def require(self, name: str) -> None:
+        """Skip the test if `release.json` declares that this version had no such file."""
+        if name in self.load("release.json")["not_available"]:
+            pytest.skip(f"{self.snapshot_dir.name} has no {name}")
 
 
-@pytest.fixture(scope="session", params=FOLDERS, ids=lambda folder: folder.name)
+@pytest.fixture(scope="session", params=SNAPSHOT_DIRS, ids=lambda directory: directory.name)
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Release:
     """A released version."""
     return Release(request.param, tmp_path_factory.mktemp(request.param.name))

@@ -1,133 +1,137 @@
-"""Compares JSON Schemas of two versions: what was valid stays valid, and what was answered is still answered."""
+"""Finds breaking changes between two JSON Schemas: valid input must stay valid, and output must keep its fields."""
 
 from __future__ import annotations
 
+import operator
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Literal
 
 Schema = dict[str, Any]
-WORDS = {"title", "description", "default", "examples", "example", "$schema", "$defs", "$id"}  # for people
-BEGINNING = re.compile(r"\^\(([a-z_|]+)\)(.*)")
-UPPER = ("maxLength", "maximum", "exclusiveMaximum", "maxItems", "maxProperties")
-LOWER = ("minLength", "minimum", "exclusiveMinimum", "minItems", "minProperties")
-COMPARED = {"type", "enum", "const", "required", "properties", "items", "additionalProperties", "dependentRequired"}
+ANNOTATIONS = {"title", "description", "default", "examples", "example", "$schema", "$defs", "$id"}
+PREFIX_PATTERN = re.compile(r"\^\(([a-z_|]+)\)(.*)")
+UPPER_BOUNDS = ("maxLength", "maximum", "exclusiveMaximum", "maxItems", "maxProperties")
+LOWER_BOUNDS = ("minLength", "minimum", "exclusiveMinimum", "minItems", "minProperties")
+STRUCTURAL = {"type", "enum", "const", "required", "properties", "items", "additionalProperties", "dependentRequired"}
 
 
-class Comparison:
-    """Two versions' documents, in which references are looked up."""
+class SchemaComparison:
+    """Compares schemas from two versions of a document. References are resolved in their own document."""
 
-    def __init__(self, before: Schema, now: Schema) -> None:
-        self._before, self._now = before, now
-        self._open: set[tuple[str, int, int]] = set()  # schemas may refer to themselves
+    def __init__(self, old_document: Schema, new_document: Schema) -> None:
+        self._old_document, self._new_document = old_document, new_document
+        self._in_progress: set[tuple[str, ...]] = set()  # ends the recursion for self-referencing schemas
 
-    def refused(self, old: Schema, new: Schema, where: str = "") -> list[str]:
-        """Return what `old` took and `new` does not: for requests and playbooks."""
-        return self._compare("refused", self._refused, self._branches(old, self._before), new, where)
+    def input_changes(self, old: Schema, new: Schema, path: str = "") -> list[str]:
+        """Return what `old` accepted and `new` rejects. For requests and playbooks."""
+        return self._compare("input", old, new, path)
 
-    def missing(self, old: Schema, new: Schema, where: str = "") -> list[str]:
-        """Return what `old` promised and `new` does not: for answers."""
-        return self._compare("missing", self._missing, self._branches(old, self._before), new, where)
+    def output_changes(self, old: Schema, new: Schema, path: str = "") -> list[str]:
+        """Return what `old` guaranteed and `new` does not. For responses."""
+        return self._compare("output", old, new, path)
 
-    def _compare(self, how: str, compare: Any, olds: list[Schema], new: Schema, where: str) -> list[str]:
-        news = self._branches(new, self._now)
-        key = (how, *(hash(repr(sorted(map(repr, each)))) for each in (olds, news)))
-        if key in self._open:
+    def _compare(self, direction: Literal["input", "output"], old: Schema, new: Schema, path: str) -> list[str]:
+        old_variants, new_variants = _variants(old, self._old_document), _variants(new, self._new_document)
+        key = (direction, *(repr(sorted(map(repr, variants))) for variants in (old_variants, new_variants)))
+        if key in self._in_progress:
             return []
-        self._open.add(key)
+        self._in_progress.add(key)
         try:
-            # Every kind of value that was taken needs one that takes it; every kind that is answered, one that knew it.
-            if how == "refused":
-                found = [[list(compare(old, one, where)) for one in news] for old in olds]
+            # Each old input variant needs a compatible new one; each new output variant needs a compatible old one.
+            if direction == "input":
+                rows = [[list(self._compare_input(old, new, path)) for new in new_variants] for old in old_variants]
             else:
-                found = [[list(compare(old, one, where)) for old in olds] for one in news]
-            return [problem for each in found if all(each) for problem in min(each, key=len)]
+                rows = [[list(self._compare_output(old, new, path)) for old in old_variants] for new in new_variants]
+            return [change for candidates in rows for change in min(candidates, key=len)]
         finally:
-            self._open.discard(key)
+            self._in_progress.discard(key)
 
-    def _branches(self, schema: Schema, document: Schema) -> list[Schema]:
-        """Return the schema as a list of plain ones of which a value fits one."""
-        if "$ref" in schema:
-            found: Any = document
-            for part in schema["$ref"].removeprefix("#/").split("/"):
-                found = found[part]
-            return self._branches(found, document)
-        for word in ("anyOf", "oneOf", "allOf"):
-            if word in schema and (word != "allOf" or len(schema[word]) == 1):
-                besides = {name: value for name, value in schema.items() if name != word and name not in WORDS}
-                return [one for each in schema[word] for one in self._branches({**each, **besides}, document)]
-        if isinstance(schema.get("type"), list):
-            return [{**schema, "type": kind} for kind in schema["type"]]
-        return [schema]
-
-    def _refused(self, old: Schema, new: Schema, where: str) -> Iterator[str]:
-        if "type" in new and not _is_a(old.get("type"), new["type"]):
-            yield f"{where} was {old.get('type', 'anything')} and is {new['type']}"
+    def _compare_input(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        if "type" in new and not _is_subtype(old.get("type"), new["type"]):
+            yield f"{path} was {old.get('type', 'any type')} and is {new['type']}"
             return
-        yield from (f"{where} no longer takes {value!r}" for value in _lost_values(old, new))
-        for limits, is_tighter in ((UPPER, lambda a, b: a < b), (LOWER, lambda a, b: a > b)):
-            for name in limits:
-                if name in new and (name not in old or is_tighter(new[name], old[name])):
-                    yield f"{where} has {name} {new[name]}, before {old.get(name, 'none')}"
-        for name in sorted(set(new) - WORDS - COMPARED - {*UPPER, *LOWER}):
-            if name == "pattern" and _takes_more_words(str(old.get(name)), new[name]):
+        yield from _enum_changes(old, new, path)
+        for bounds, is_tighter in ((UPPER_BOUNDS, operator.lt), (LOWER_BOUNDS, operator.gt)):
+            for keyword in bounds:
+                if keyword in new and (keyword not in old or is_tighter(new[keyword], old[keyword])):
+                    yield f"{path} has {keyword} {new[keyword]}, was {old.get(keyword, 'none')}"
+        for keyword in sorted(set(new) - ANNOTATIONS - STRUCTURAL - {*UPPER_BOUNDS, *LOWER_BOUNDS}):
+            if keyword == "pattern" and _only_adds_prefixes(str(old.get(keyword)), new[keyword]):
                 continue
-            if new[name] != old.get(name):  # a pattern, a format, a `not`: whether it is narrower, nobody can tell
-                yield f"{where} has {name} {new[name]!r}, before {old.get(name, 'none')!r}"
-        yield from self._refused_parts(old, new, where)
+            # Whether a changed pattern, format or `not` is narrower cannot be decided here, so any change is reported.
+            if new[keyword] != old.get(keyword):
+                yield f"{path} has {keyword} {new[keyword]!r}, was {old.get(keyword, 'none')!r}"
+        yield from self._compare_input_children(old, new, path)
 
-    def _refused_parts(self, old: Schema, new: Schema, where: str) -> Iterator[str]:
-        for name, part in old.get("properties", {}).items():
+    def _compare_input_children(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        for name, field in old.get("properties", {}).items():
             if name in new.get("properties", {}):
-                yield from self.refused(part, new["properties"][name], f"{where}.{name}")
+                yield from self.input_changes(field, new["properties"][name], f"{path}.{name}")
             else:
-                yield f"{where}.{name} is no longer taken"
+                yield f"{path}.{name} is no longer accepted"
         for name in sorted(set(new.get("required", [])) - set(old.get("required", []))):
-            yield f"{where}.{name} has become necessary"
-        for name, needs in new.get("dependentRequired", {}).items():
-            if set(needs) - set(old.get("dependentRequired", {}).get(name, [])):
-                yield f"{where}.{name} has come to need {needs}"
+            yield f"{path}.{name} is now required"
+        for name, dependencies in new.get("dependentRequired", {}).items():
+            if set(dependencies) - set(old.get("dependentRequired", {}).get(name, [])):
+                yield f"{path}.{name} now requires {dependencies}"
         if "items" in new:
-            yield from self.refused(old.get("items", {}), new["items"], f"{where}[]")
-        others, then = new.get("additionalProperties", True), old.get("additionalProperties", True)
-        if others is False and then is not False:
-            yield f"{where} no longer takes other fields"
-        if isinstance(others, dict) and others and then is not False:
-            yield from self.refused(then if isinstance(then, dict) else {}, others, f"{where}.*")
+            yield from self.input_changes(old.get("items", {}), new["items"], f"{path}[]")
+        old_extra, new_extra = old.get("additionalProperties", True), new.get("additionalProperties", True)
+        if new_extra is False and old_extra is not False:
+            yield f"{path} no longer accepts additional properties"
+        if isinstance(new_extra, dict) and new_extra and old_extra is not False:
+            yield from self.input_changes(old_extra if isinstance(old_extra, dict) else {}, new_extra, f"{path}.*")
 
-    def _missing(self, old: Schema, new: Schema, where: str) -> Iterator[str]:
-        if "type" in old and not _is_a(new.get("type"), old["type"]):
-            yield f"{where} was {old['type']} and is {new.get('type', 'anything')}"
+    def _compare_output(self, old: Schema, new: Schema, path: str) -> Iterator[str]:
+        if "type" in old and not _is_subtype(new.get("type"), old["type"]):
+            yield f"{path} was {old['type']} and is {new.get('type', 'any type')}"
             return
         if "format" in old and new.get("format") != old["format"]:
-            yield f"{where} was a {old['format']} and is {new.get('format', 'any text')}"
-        for name, part in old.get("properties", {}).items():
+            yield f"{path} has format {new.get('format', 'none')}, was {old['format']}"
+        for name, field in old.get("properties", {}).items():
             if name in new.get("properties", {}):
-                yield from self.missing(part, new["properties"][name], f"{where}.{name}")
+                yield from self.output_changes(field, new["properties"][name], f"{path}.{name}")
             else:
-                yield f"{where}.{name} is no longer answered"
+                yield f"{path}.{name} is no longer returned"
         for name in sorted(set(old.get("required", [])) - set(new.get("required", []))):
-            yield f"{where}.{name} may be left out now"
+            yield f"{path}.{name} is now optional"
         if "items" in old:
-            yield from self.missing(old["items"], new.get("items", {}), f"{where}[]")
-        if isinstance(others := old.get("additionalProperties"), dict) and others:
-            now = new.get("additionalProperties")
-            yield from self.missing(others, now if isinstance(now, dict) else {}, f"{where}.*")
+            yield from self.output_changes(old["items"], new.get("items", {}), f"{path}[]")
+        old_extra, new_extra = old.get("additionalProperties"), new.get("additionalProperties")
+        if isinstance(old_extra, dict) and old_extra:
+            yield from self.output_changes(old_extra, new_extra if isinstance(new_extra, dict) else {}, f"{path}.*")
 
 
-def _is_a(kind: str | None, wanted: str) -> bool:
-    return kind == wanted or (kind, wanted) == ("integer", "number")
+def _variants(schema: Schema, document: Schema) -> list[Schema]:
+    """Resolve references and flatten unions into a list of alternatives."""
+    if "$ref" in schema:
+        target: Any = document
+        for segment in schema["$ref"].removeprefix("#/").split("/"):
+            target = target[segment]
+        return _variants(target, document)
+    for keyword in ("anyOf", "oneOf", "allOf"):
+        if keyword in schema and (keyword != "allOf" or len(schema[keyword]) == 1):
+            siblings = {name: value for name, value in schema.items() if name != keyword and name not in ANNOTATIONS}
+            return [variant for option in schema[keyword] for variant in _variants({**option, **siblings}, document)]
+    if isinstance(schema.get("type"), list):
+        return [{**schema, "type": json_type} for json_type in schema["type"]]
+    return [schema]
 
 
-def _takes_more_words(old: str, new: str) -> bool:
-    """Say whether two patterns differ only by more words to begin with: ^(chat|mail)… and ^(chat|mail|phone)…"""
-    then, now = BEGINNING.fullmatch(old), BEGINNING.fullmatch(new)
-    return bool(then and now and then[2] == now[2] and {*then[1].split("|")} <= {*now[1].split("|")})
+def _is_subtype(json_type: str | None, supertype: str) -> bool:
+    return json_type == supertype or (json_type, supertype) == ("integer", "number")
 
 
-def _lost_values(old: Schema, new: Schema) -> list[Any]:
-    """Return the values of a list of choices that the new one lacks; `...` when there was no such list."""
-    then, now = ([each["const"]] if "const" in each else each.get("enum") for each in (old, new))
-    if now is None:
+def _only_adds_prefixes(old_pattern: str, new_pattern: str) -> bool:
+    """Return True if the only difference is more leading alternatives, as from ^(chat|mail) to ^(chat|mail|phone)."""
+    old, new = PREFIX_PATTERN.fullmatch(old_pattern), PREFIX_PATTERN.fullmatch(new_pattern)
+    return bool(old and new and old[2] == new[2] and {*old[1].split("|")} <= {*new[1].split("|")})
+
+
+def _enum_changes(old: Schema, new: Schema, path: str) -> list[str]:
+    old_values, new_values = ([schema["const"]] if "const" in schema else schema.get("enum") for schema in (old, new))
+    if new_values is None:
         return []
-    return [...] if then is None else [value for value in then if value not in now]
+    if old_values is None:
+        return [f"{path} is now an enum"]
+    return [f"{path} no longer accepts {value!r}" for value in old_values if value not in new_values]

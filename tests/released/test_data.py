@@ -1,7 +1,8 @@
-"""An instance of a released version goes on under this one: its record, and the rollback that was under way."""
+"""This version opens a released version's data, finishes its paused rollback, and restores its backup."""
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 import subprocess
 import tempfile
@@ -20,59 +21,87 @@ from tests.acceptance.instance import Product
 from tests.acceptance.waiting import until
 from tests.released.conftest import Release
 
+pytestmark = pytest.mark.slow
+
+# Renewing the released tokens, rather than creating new ones, also checks that their stored hashes still authenticate.
+RENEW_TOKENS = "UPDATE public.accounts_token SET expires_at = now() + interval '1 day' WHERE expires_at IS NOT NULL"
+
 
 class Demo(Product):
-    """An instance whose outside is simulated, as that of the released data is."""
+    """An instance with simulated providers, which the released data expects."""
 
     starter = "demo"
 
 
 @pytest.fixture
-def demo(release: Release, monkeypatch: pytest.MonkeyPatch) -> Iterator[Demo]:
-    """Today's product on the data of a released version, in a folder of its own."""
+def demo(monkeypatch: pytest.MonkeyPatch) -> Iterator[Demo]:
+    """An instance of this version that has no data yet and is not running."""
     for name in NOT_OURS:
         monkeypatch.delenv(name, raising=False)
-    folder = Path(tempfile.mkdtemp(prefix="portal released "))
-    folder.chmod(0o711)  # as root, the database's own user passes through
-    product = Demo(folder, 0)
+    directory = Path(tempfile.mkdtemp(prefix="portal released "))
+    directory.chmod(0o711)  # under root, Postgres runs as another user, who must traverse it
+    instance = Demo(directory, 0)
     try:
-        shutil.copytree(release.unpacked / "data", product.data)
-        load(release.unpacked / "portal.sql", Places(product.data))
-        product.start()
-        yield product
+        yield instance
     finally:
-        product.stop()
-        shutil.rmtree(folder, ignore_errors=True)
+        instance.stop()
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def load(dump: Path, places: Places) -> None:
-    """Load the dump into the embedded Postgres of a data directory that has none yet."""
-    places.data.chmod(0o711)
+def load_data(release: Release, data_dir: Path) -> None:
+    """Create a data directory from the snapshot and load the dump into its embedded Postgres."""
+    shutil.copytree(release.path("data"), data_dir)
+    data_dir.chmod(0o711)
+    places = Places(data_dir)
     places.make()
-    (places.simulators / "port").unlink()  # somebody else may have it by now; connections follow to the new one
+    (places.simulators / "port").unlink()  # the port may be in use; connections are updated to the new one
     embedded = servers.Servers(places, keys.keys(places.keys, databases=places.databases))
     with Supervisor(places) as supervisor:
         embedded.start(supervisor, broker=False)
-        command = [embedded.fetch() / "psql", embedded.addresses()["DATABASE_OWNER_URL"], "--no-psqlrc", "--quiet"]
-        options = ["--set=ON_ERROR_STOP=1", "--output=/dev/null", f"--file={dump}"]
-        subprocess.run([*command, *options], check=True)
+        psql = [embedded.fetch() / "psql", embedded.addresses()["DATABASE_OWNER_URL"], "--no-psqlrc", "--quiet"]
+        options = ["--set=ON_ERROR_STOP=1", "--output=/dev/null"]
+        subprocess.run([*psql, *options, f"--file={release.path('portal.sql')}", "-c", RENEW_TOKENS], check=True)
     servers.remove_sockets(places)
 
 
-@pytest.mark.slow
-def test_a_paused_rollback_of_a_released_version_goes_on_to_its_end(release: Release, demo: Demo) -> None:
-    story = release.told("story.json")
-    api = Api(demo.url, story["resumes"])
-    paused = api.all("/rollbacks", state="paused")
-    assert paused
+def test_data_opens_and_paused_rollback_finishes(release: Release, demo: Demo) -> None:
+    metadata = release.load("release.json")
+    load_data(release, demo.data)
+    demo.start()
+    clients = {email: Api(demo.url, token, email) for email, token in metadata["tokens"].items()}
+    for email, counts in metadata["counts"].items():
+        assert_history_is_readable(clients[email], counts)
 
-    until(lambda: api.all("/freezes", active="true"))  # a restored database may not know of all that was sent
-    people = ("--user", story["unfreezes"], "--second", story["agrees"])
-    demo.portal("unfreeze", "--all", "--reason", "Compared", *people)
-    for rollback in paused:
-        api.post(f"/rollbacks/{rollback['id']}/resume", {"reason": "Goes on after the upgrade"}).must(201)
-        ended = until(
-            lambda one=rollback: api.get(f"/rollbacks/{one['id']}").must(200), lambda one: one["state"] in FINAL, 120
-        )
-        assert ended["state"] == "succeeded", ended
-    assert "whole" in demo.portal("audit", "verify"), "from the first event of the released version to the last one"
+    operator, approver = (clients[email] for email in metadata["resumed_by"])
+    (rollback,) = operator.all("/rollbacks", state="paused")
+    rollback_url = f"/rollbacks/{rollback['id']}"
+    until(lambda: operator.all("/freezes", active="true"))  # a worker freezes rollbacks on a restored database
+    first_user, second_user = metadata["unfrozen_by"]
+    demo.portal("unfreeze", "--all", "--reason", "Compared", "--user", first_user, "--second", second_user)
+
+    response = operator.post(f"{rollback_url}/resume", {"reason": "Resumed after the upgrade"}).must(201)
+    if "approval" in response:  # depends on the date: a pause longer than the approval's lifetime needs another vote
+        approver.post(f"/approvals/{response['approval']}/votes", {"decision": "approve"}).must(201)
+    rollback = until(lambda: operator.get(rollback_url).must(200), lambda current: current["state"] in FINAL)
+    assert rollback["state"] == "succeeded", rollback
+    demo.portal("audit", "verify")  # fails unless the released and the new events form one intact hash chain
+
+
+def assert_history_is_readable(client: Api, counts: dict[str, int]) -> None:
+    """Check that an organisation's incidents and rollbacks survived the migrations."""
+    incidents, rollbacks = client.all("/incidents"), client.all("/rollbacks")
+    # The demo's monitoring may add more while the test runs.
+    assert len(incidents) >= counts["incidents"]
+    assert len(rollbacks) >= counts["rollbacks"]
+    for incident in incidents:
+        assert client.all(f"/incidents/{incident['id']}/timeline")
+    for rollback in rollbacks:
+        plan = client.get(f"/rollbacks/{rollback['id']}/plan")
+        plan.must(200)
+        assert hashlib.sha256(plan.raw).hexdigest() == rollback["plan_hash"]
+
+
+def test_backup_restores(release: Release, demo: Demo) -> None:
+    release.require("backup.tar")
+    # Restores into a temporary instance, migrates it, and verifies its audit log against the backup's anchors.
+    demo.portal("restore", "--aside", str(release.path("backup.tar")))

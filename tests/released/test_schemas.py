@@ -1,4 +1,4 @@
-"""The comparison of schemas notices what breaks somebody, and only that."""
+"""The schema comparison reports breaking changes and nothing else."""
 
 from __future__ import annotations
 
@@ -6,60 +6,61 @@ from typing import Any
 
 import pytest
 
-from tests.released.schemas import Comparison
+from tests.released.schemas import SchemaComparison
 
-TEXT, NUMBER, NOTHING = {"type": "string"}, {"type": "integer"}, {"type": "null"}
-ONE = {"type": "object", "properties": {"name": TEXT}, "required": ["name"], "additionalProperties": False}
+TEXT, NUMBER, NULL = {"type": "string"}, {"type": "integer"}, {"type": "null"}
+PERSON = {"type": "object", "properties": {"name": TEXT}, "required": ["name"], "additionalProperties": False}
 
 
-def with_field(**more: Any) -> dict[str, Any]:
-    return {**ONE, "properties": {**ONE["properties"], **more}}
+def with_field(**fields: Any) -> dict[str, Any]:
+    return {**PERSON, "properties": {**PERSON["properties"], **fields}}
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "said"),
+    ("old", "new", "expected"),
     [
-        (ONE, with_field(age=NUMBER), []),
-        (with_field(age=NUMBER), ONE, [".age is no longer taken"]),
-        (ONE, {**with_field(age=NUMBER), "required": ["name", "age"]}, [".age has become necessary"]),
-        (TEXT, {"anyOf": [TEXT, NOTHING]}, []),
-        ({"anyOf": [TEXT, NOTHING]}, TEXT, [" was null and is string"]),
+        (PERSON, with_field(age=NUMBER), []),
+        (with_field(age=NUMBER), PERSON, [".age is no longer accepted"]),
+        (PERSON, {**with_field(age=NUMBER), "required": ["name", "age"]}, [".age is now required"]),
+        (TEXT, {"anyOf": [TEXT, NULL]}, []),
+        ({"anyOf": [TEXT, NULL]}, TEXT, [" was null and is string"]),
         (NUMBER, {"type": "number"}, []),
-        ({"enum": ["a", "b"]}, {"enum": ["a"]}, [" no longer takes 'b'"]),
+        ({"enum": ["a", "b"]}, {"enum": ["a"]}, [" no longer accepts 'b'"]),
+        (TEXT, {**TEXT, "enum": ["a"]}, [" is now an enum"]),
         ({"enum": ["a"]}, {"enum": ["a", "b"]}, []),
         ({"pattern": "^(chat|mail)\\.x"}, {"pattern": "^(chat|mail|phone)\\.x"}, []),
-        ({"pattern": "^(chat|mail)"}, {"pattern": "^(chat)"}, [" has pattern '^(chat)', before '^(chat|mail)'"]),
-        (TEXT, {**TEXT, "maxLength": 5}, [" has maxLength 5, before none"]),
+        ({"pattern": "^(chat|mail)"}, {"pattern": "^(chat)"}, [" has pattern '^(chat)', was '^(chat|mail)'"]),
+        (TEXT, {**TEXT, "maxLength": 5}, [" has maxLength 5, was none"]),
         ({**TEXT, "maxLength": 5}, {**TEXT, "maxLength": 9}, []),
-        ({**TEXT, "pattern": "^a$"}, {**TEXT, "pattern": "^b$"}, [" has pattern '^b$', before '^a$'"]),
+        ({**TEXT, "pattern": "^a$"}, {**TEXT, "pattern": "^b$"}, [" has pattern '^b$', was '^a$'"]),
         ({"type": "array", "items": TEXT}, {"type": "array", "items": NUMBER}, ["[] was string and is integer"]),
     ],
 )
-def test_what_was_taken(old: dict[str, Any], new: dict[str, Any], said: list[str]) -> None:
-    assert Comparison(old, new).refused(old, new) == said
+def test_input_changes(old: dict[str, Any], new: dict[str, Any], expected: list[str]) -> None:
+    assert SchemaComparison(old, new).input_changes(old, new) == expected
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "said"),
+    ("old", "new", "expected"),
     [
-        (ONE, with_field(age=NUMBER), []),
-        ({"type": "object"}, ONE, []),
-        (with_field(age=NUMBER), ONE, [".age is no longer answered"]),
-        (ONE, {**ONE, "required": []}, [".name may be left out now"]),
-        ({"anyOf": [TEXT, NOTHING]}, TEXT, []),
-        (TEXT, {"anyOf": [TEXT, NOTHING]}, [" was string and is null"]),
+        (PERSON, with_field(age=NUMBER), []),
+        ({"type": "object"}, PERSON, []),
+        (with_field(age=NUMBER), PERSON, [".age is no longer returned"]),
+        (PERSON, {**PERSON, "required": []}, [".name is now optional"]),
+        ({"anyOf": [TEXT, NULL]}, TEXT, []),
+        (TEXT, {"anyOf": [TEXT, NULL]}, [" was string and is null"]),
         (with_field(age=NUMBER), with_field(age=TEXT), [".age was integer and is string"]),
     ],
 )
-def test_what_was_answered(old: dict[str, Any], new: dict[str, Any], said: list[str]) -> None:
-    assert Comparison(old, new).missing(old, new) == said
+def test_output_changes(old: dict[str, Any], new: dict[str, Any], expected: list[str]) -> None:
+    assert SchemaComparison(old, new).output_changes(old, new) == expected
 
 
-def test_references_are_followed_also_to_themselves() -> None:
+def test_recursive_references_are_resolved() -> None:
     def tree(value: dict[str, Any]) -> dict[str, Any]:
-        node = {"type": "object", "properties": {"value": value, "below": {"$ref": "#/$defs/node"}}}
+        node = {"type": "object", "properties": {"value": value, "child": {"$ref": "#/$defs/node"}}}
         return {"$defs": {"node": node}, "$ref": "#/$defs/node"}
 
     old, new = tree(TEXT), tree(NUMBER)
-    assert Comparison(old, new).refused(old, new) == [".value was string and is integer"]
-    assert Comparison(old, old).refused(old, old) == []
+    assert SchemaComparison(old, new).input_changes(old, new) == [".value was string and is integer"]
+    assert SchemaComparison(old, old).input_changes(old, old) == []

@@ -1,7 +1,9 @@
-"""What was offered and is not any more, on purpose, with the reason. A wrong result put right is no break."""
+"""Intentional incompatibilities with released versions, each with its reason."""
 
-# Fields that take some words only, and always did: the description names them now.
-KNOWN_WORDS = (
+from collections.abc import Iterable
+
+# These fields always accepted a fixed set of values. The OpenAPI document now declares it as an enum.
+DOCUMENTED_ENUMS = (
     "POST /api/v1/tokens body.scopes[]",
     "POST /api/v1/roles body.rights[]",
     "PATCH /api/v1/roles/{slug} body.rights[]",
@@ -24,19 +26,19 @@ KNOWN_WORDS = (
     "POST /api/v1/routes body.moment",
     "POST /api/v1/drills/{id}/outcome body.outcome",
 )
-# Any word was taken for a kind of environment, and such a place had none of production's protection.
-KNOWN_KINDS = (
+# Any string was accepted as an environment kind, so a misspelt `production` had none of its safeguards.
+ENVIRONMENT_KINDS = (
     "POST /api/v1/services/{slug}/environments body.kind",
     "POST /api/v1/rules body.environment_kinds[]",
     "POST /api/v1/rules/{id}/changes body.environment_kinds[]",
 )
 
-ON_PURPOSE: dict[str, str] = {  # what a test says: why
-    **{f"{field} no longer takes {...}": "other words were refused before as well" for field in KNOWN_WORDS},
-    **{f"{field} no longer takes {...}": "a place under another name was not protected" for field in KNOWN_KINDS},
+ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the reason
+    **{f"{field} is now an enum": "other values were always rejected" for field in DOCUMENTED_ENUMS},
+    **{f"{field} is now an enum": "an unknown kind bypassed the production safeguards" for field in ENVIRONMENT_KINDS},
 }
 
 
-def by_mistake(broken: list[str]) -> list[str]:
-    """Return the breaks that nobody has given a reason for."""
-    return [one for one in broken if not ON_PURPOSE.get(one)]
+def unaccepted(changes: Iterable[str]) -> list[str]:
+    """Return the breaking changes that have no documented reason."""
+    return [change for change in changes if not ACCEPTED_CHANGES.get(change)]

@@ -1,0 +1,67 @@
+"""Provider packages written for a released version still work, and the check detects what would break them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import make_dataclass
+from typing import Any
+
+import pytest
+
+from apps.providers import registry
+from tests.released.accepted_changes import unaccepted
+from tests.released.conftest import Release
+from tests.released.python_api import check_object, check_python_api, describe_object
+
+
+def test_released_names_are_importable_with_their_members_and_parameters(release: Release) -> None:
+    release.require("python-api.json")
+    assert unaccepted(check_python_api(release.load("python-api.json"))) == []
+
+
+def test_entry_point_group_is_unchanged() -> None:
+    assert registry.ENTRY_POINTS == "rollback_portal.providers"
+
+
+def test_re_exports_pass_and_missing_names_fail() -> None:
+    changes = check_python_api({f"{__name__}:ABC": {}, f"{__name__}:Missing": {}, "apps.missing:Name": {}})
+    assert [change.split()[0] for change in changes] == [f"{__name__}:Missing", "apps.missing:Name"]
+
+
+@pytest.mark.parametrize(
+    ("function", "expected"),
+    [
+        (lambda url, body=None, retries=0, *, timeout=1: None, []),
+        (lambda url, body=None, *, deadline=1, timeout=None: None, []),
+        (lambda url, body=None, *, deadline=1: None, ["send no longer accepts timeout"]),
+        (lambda url, body=None, **options: None, ["send no longer accepts timeout"]),
+        (lambda url, body, *, timeout=1: None, ["send now requires body"]),
+        (lambda url, retries=0, body=None, *, timeout=1: None, ["send no longer accepts body at position 2"]),
+        (lambda url, *, body=None, timeout=1: None, ["send no longer accepts body at position 2"]),
+        (None, ["send is no longer callable"]),
+    ],
+)
+def test_signature_changes(function: Any, expected: list[str]) -> None:
+    description = describe_object(lambda url, body=None, *, timeout=1: None)
+    assert list(check_object("send", description, function)) == expected
+
+
+def test_renamed_field_is_detected() -> None:
+    description = describe_object(make_dataclass("Result", ["status"]))
+    assert list(check_object("Result", description, make_dataclass("Renamed", ["status"]))) == []
+    assert list(check_object("Result", description, make_dataclass("Result", ["code"]))) == [
+        "Result.status was removed",
+        "Result no longer accepts status",
+        "Result now requires code",
+    ]
+
+
+def test_new_abstract_method_is_detected() -> None:
+    class Old:
+        def apply(self, call: str) -> None: ...
+
+    class New(Old, ABC):
+        @abstractmethod
+        def verify(self) -> None: ...
+
+    assert list(check_object("Provider", describe_object(Old), New)) == ["Provider.verify is now abstract"]
