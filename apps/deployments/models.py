@@ -138,6 +138,11 @@ class Environment(OrganisationRow):
         return f"{self.service.name} {self.name}"
 
     @property
+    def has_version_check(self) -> bool:
+        """Whether the served version can be read from the public URL."""
+        return bool(self.serving and self.public_url)
+
+    @property
     def is_production(self) -> bool:
         """Whether it is guarded as production: also where its kind is one that an earlier version took."""
         return is_production(self.kind)

@@ -73,7 +73,7 @@ def _look(held: HeldRun, planned: PlannedStep, calls: Mapping[str, Call], journa
             found.append(planned.provider.verify(access, call, who))
         journal.note(f"{planned.provider.name}: {found[-1].message}")
         served = _served_again(held.rollback, planned, call)
-        if served and held.rollback.environment.serving:
+        if served and held.rollback.environment.has_version_check:
             found.append(at_public_address(held.rollback, served, journal))
     return together(found)
 

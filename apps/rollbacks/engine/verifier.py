@@ -115,7 +115,7 @@ def _accept(held: HeldRun, position: int) -> None:
 def _effect(held: HeldRun, planned: PlannedStep, journal: Journal) -> Verification:
     """Ask the provider about every part and, where traffic moves, the public address itself."""
     found = [_part(held, planned, part, journal) for part in planned.parts]
-    if planned.action.serves_traffic and held.rollback.environment.serving:
+    if planned.action.serves_traffic and held.rollback.environment.has_version_check:
         found.append(at_public_address(held.rollback, held.rollback.target, journal))
     return together(found)
 

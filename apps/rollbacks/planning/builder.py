@@ -33,6 +33,7 @@ from apps.rollbacks.planning.approval_rules import name_people
 from apps.rollbacks.planning.error_limit import with_limits
 from apps.rollbacks.planning.production_reach import changes, refuse_practice, roles_in_production, why_production
 from apps.rollbacks.planning.provider_state import Reading, look
+from apps.rollbacks.planning.public_url import skip_url_checks, skipped_check_warnings
 from apps.rollbacks.planning.schema_fit import Fit, Migrated, Verdict, database_steps, migrated_since, with_issue
 from apps.rollbacks.planning.steps import filled, plan_stages, plan_step
 from apps.rollbacks.planning.target_check import refuse_gone, warnings_about
@@ -87,6 +88,8 @@ def plan(wish: Wish) -> Draft:
     since = migrated_since(wish.target, wish.previous) if wish.definition.kind == "rollback" else ()
     gone = taken_back(wish.previous, wish.target)
     wish, left_out = _fitted(wish, since, gone)
+    definition, skipped_checks = skip_url_checks(wish.definition, wish.environment)
+    wish = replace(wish, definition=definition)
     values = placeholder_values(wish)
     readings: list[Reading] = []
     steps = [
@@ -99,6 +102,9 @@ def plan(wish: Wish) -> Draft:
         refuse_gone(wish.environment, wish.target, str(wish.definition.kind), steps)
     findings = [*warnings_about(wish.environment, wish.target, str(wish.definition.kind), wish.reason), *look(readings)]
     _refuse(readings)
+    moves_traffic = any(step.get("serves_traffic") for step in steps)
+    for warning in skipped_check_warnings(wish.environment, skipped_checks, moves_traffic=moves_traffic):
+        findings.append({"level": "warning", "text": warning})
     reached = roles_in_production(wish.environment)
     in_production = changes(steps, reached)
     if in_production:
@@ -120,7 +126,7 @@ def plan(wish: Wish) -> Draft:
         "steps": steps,
         "stays": _what_stays(wish, gone, readings, verdict),
         **({"schema": verdict.as_json()} if since else {}),
-        **applicable_steps.as_plan(left_out),
+        **applicable_steps.as_plan([*left_out, *skipped_checks]),
         **plan_stages(wish.environment, wish.definition.verification, values),
         **({"if_it_fails": wish.definition.if_it_fails} if wish.definition.if_it_fails else {}),
     }

@@ -1,0 +1,53 @@
+"""Removes the checks that need a public URL from the plan of an environment that has none."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from apps.deployments.models import Environment
+from apps.playbooks.definition.placeholders import names_in_value
+from apps.playbooks.definition.playbook import CheckStep, Definition, Step
+from apps.rollbacks.planning.applicable_steps import LeftOut
+from apps.timeline.answers import Unacceptable
+
+
+def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[LeftOut]]:
+    """Return the playbook without the checks and follow-up checks that cannot run, and the skipped checks.
+
+    Raises Unacceptable if that would drop an approval or leave no step.
+    """
+    if environment.public_url:
+        return definition, []
+    reason = f"{environment} has no public URL"
+    follow_up_checks = [check for stage in definition.verification for check in stage.checks]
+    skipped = [step for step in (*definition.steps, *follow_up_checks) if _needs_public_url(step)]
+    steps = tuple(step for step in definition.steps if not _needs_public_url(step))
+    for check in skipped:
+        if check.approvals or not steps:
+            obstacle = "it requires an approval" if check.approvals else "the playbook has no other step that can run"
+            raise Unacceptable(
+                f"“{check.name}” cannot run because {reason}, and it cannot be skipped because {obstacle}. "
+                "Enter a public URL, or choose another playbook.",
+                code="public_url_required",
+                field="playbook",
+            )
+    stages = tuple(
+        replace(stage, checks=tuple(check for check in stage.checks if not _needs_public_url(check)))
+        for stage in definition.verification
+    )
+    return replace(definition, steps=steps, verification=stages), [LeftOut(check.name, reason) for check in skipped]
+
+
+def skipped_check_warnings(environment: Environment, skipped: list[LeftOut], *, moves_traffic: bool) -> list[str]:
+    """Return a warning for each skipped check, and for the served version if it would have been verified."""
+    warnings = [f"“{check.name}” is skipped and proves nothing: {check.because}." for check in dict.fromkeys(skipped)]
+    if moves_traffic and environment.serving and not environment.public_url:
+        warnings.append(f"The served version is not verified from outside: {environment} has no public URL.")
+    return warnings
+
+
+def _needs_public_url(step: Step) -> bool:
+    if not isinstance(step, CheckStep):
+        return False
+    check = step.check
+    return not (check.use or check.url) or "environment.url" in names_in_value([check.url, check.parameters])

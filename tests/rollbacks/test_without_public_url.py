@@ -1,0 +1,78 @@
+"""Checks that need a public URL are skipped, with a warning, when the environment has none."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+
+from apps.checks import probe
+from apps.deployments import lifecycle
+from apps.rollbacks.models import Rollback
+from apps.timeline.answers import Unacceptable
+from apps.timeline.log import SYSTEM
+from tests.rollbacks.conftest import ONLY_HOSTING, Stage
+
+FOLLOW_UP = """
+verification:
+  - title: The first hour
+    until_minutes: 60
+    checks:
+      - {name: Follow-up, check: {path: /api/health}}
+"""
+
+
+def remove_public_url(stage: Stage, **changes: Any) -> None:
+    lifecycle.change_environment(stage.environment, by=SYSTEM, public_url="", **changes)
+    stage.incident.refresh_from_db()
+
+
+def plan_of(rollback: Rollback) -> dict[str, Any]:
+    return json.loads(bytes(rollback.plan.canonical))
+
+
+def warnings_of(rollback: Rollback) -> list[str]:
+    return [finding["text"] for finding in rollback.plan.findings if finding["level"] == "warning"]
+
+
+@pytest.mark.parametrize("check", ["{path: /, status: 200}", '{url: "SITE/?origin={environment.url}"}'])
+def test_rollback_succeeds_and_skipped_checks_are_not_counted(stage: Stage, check: str) -> None:
+    check = check.replace("SITE", stage.environment.public_url)
+    remove_public_url(stage, serving={})
+    rollback = stage.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {check}}}\n{FOLLOW_UP}")
+
+    assert [skipped["name"] for skipped in plan_of(rollback).get("left_out", [])] == ["Smoke test", "Follow-up"]
+    for name in ("Smoke test", "Follow-up"):
+        assert any(name in warning for warning in warnings_of(rollback))
+    rollback = stage.run(stage.approve(rollback))
+    assert rollback.state == "succeeded"
+    assert [step.kind for step in rollback.steps.all()] == ["action"]
+    assert not rollback.stages.exists()
+
+
+def test_version_and_error_rate_checks_are_skipped_after_the_url_was_removed(stage: Stage) -> None:
+    probe.probe(stage.environment)
+    remove_public_url(stage)
+    rollback = stage.propose(ONLY_HOSTING)
+
+    assert [step["kind"] for step in plan_of(rollback)["steps"]] == ["action"]
+    assert "verification" not in plan_of(rollback)
+    assert len(plan_of(rollback)["left_out"]) == 2
+    assert stage.run(stage.approve(rollback)).state == "succeeded"
+
+
+def test_check_with_its_own_url_is_kept(stage: Stage) -> None:
+    url = f"{stage.environment.public_url}/api/health"
+    remove_public_url(stage, serving={})
+    plan = plan_of(stage.propose(f'{ONLY_HOSTING}  - {{name: Smoke test, check: {{url: "{url}"}}}}\n'))
+
+    assert [step["kind"] for step in plan["steps"]] == ["action", "check"]
+    assert "left_out" not in plan
+
+
+def test_skipping_a_check_never_drops_its_approval(stage: Stage) -> None:
+    remove_public_url(stage)
+    with pytest.raises(Unacceptable) as refusal:
+        stage.propose(f"{ONLY_HOSTING}  - {{name: Smoke test, check: {{path: /}}, approvals: {{all_of: [founder]}}}}\n")
+    assert refusal.value.code == "public_url_required"
