@@ -115,11 +115,14 @@ class CheckResult:
 class Settled:
     """What a provider adds to a call while the plan is made: parameters that were left to it, and sentences about it.
 
-    `told` are (level, sentence) for those who approve; a level is ok or warning.
+    `told` are (level, sentence) for those who approve; a level is ok or warning. `losses` describe data that this call
+    deletes; approvers must accept each. Any of `refusals` prevents the plan.
     """
 
     parameters: Mapping[str, Any] = field(default_factory=dict)
     told: Sequence[tuple[str, str]] = ()
+    losses: Sequence[str] = ()
+    refusals: Sequence[str] = ()
 
 
 @dataclass(frozen=True)

@@ -266,6 +266,10 @@ class Provider(ABC):
         """Sentences for "what does not go back" when this call is made."""
         return ()
 
+    def what_stays_for(self, access: Access, call: Call) -> Sequence[str]:
+        """Return `what_stays` for a connection. Override it if the text depends on the settings. Sends no request."""
+        return self.what_stays(call)
+
     def link(self, access: Access, call: Call) -> str:
         """Address of the provider's own page about the thing the call changes, or an empty text."""
         return ""

@@ -13,12 +13,28 @@ TEMPLATE = Parameter(
     help="Left empty: the plan writes down the fingerprint of what the revision runs, so that an approval can never "
     "come to mean another one.",
 )
+DELETES = Parameter(
+    "deletes",
+    "Objects to delete",
+    kind="list",
+    required=False,
+    help="Leave empty: the plan of a Helm release lists the objects that the step deletes.",
+)
+UNDO_DELETES = Parameter(
+    "undo_deletes",
+    "Objects to delete on undo",
+    kind="list",
+    required=False,
+    help="Leave empty: the plan of a Helm release lists the objects that undoing the step deletes.",
+)
 ROLLBACK = Action(
     name="rollback",
     title="Roll the workload back to a revision",
     parameters=(
         Parameter("deployment", "Revision", help="A number of `kubectl rollout history` that the cluster still keeps."),
         TEMPLATE,
+        DELETES,
+        UNDO_DELETES,
     ),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,

@@ -6,8 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any
+from functools import partial
 
 from apps.providers.base import (
     Access,
@@ -22,18 +23,26 @@ from apps.providers.base import (
     Settled,
     Verification,
 )
-from apps.providers.endings import quoted
+from apps.providers.endings import quoted, refused
 from apps.providers.hosting import HostedDeployment, HostedDeployments, Live, Pinned
 from apps.providers.http import Lost, UnreadableAnswer
-from apps.providers.kubernetes import gitops, helm_records, images, manifests, outcomes, rollout, workloads
+from apps.providers.kubernetes import (
+    helm_deletions,
+    helm_gitops,
+    helm_records,
+    images,
+    manifests,
+    outcomes,
+    rollout,
+    workloads,
+)
 from apps.providers.kubernetes.action_kind import Way
-from apps.providers.kubernetes.actions import PROMOTE, ROLLBACK
+from apps.providers.kubernetes.actions import DELETES, ROLLBACK, UNDO_DELETES
 from apps.providers.kubernetes.helm_records import DEPLOYED, FAILED, PENDING, SUPERSEDED, Release
 from apps.providers.kubernetes.workloads import Place, place_of
 
 ROLLBACK_HOOKS = ("pre-rollback", "post-rollback")
 Deed = tuple[Callable[[manifests.Body], Outcome | None], manifests.Body]
-OTHER_WAY = {ROLLBACK.name: PROMOTE.name, PROMOTE.name: ROLLBACK.name}
 
 
 def deployments(access: Access) -> HostedDeployments:
@@ -62,33 +71,69 @@ def live(access: Access) -> Live:
 
 
 def pinned(access: Access) -> Pinned | None:
-    """Return None: nothing keeps the next `helm upgrade` from going live."""
-    return None
+    """Return a pin while a rollback keeps Flux or Argo CD suspended. Raises ProviderError."""
+    place = place_of(access)
+    history = helm_records.history(access, place)
+    current = _deployed(history)
+    suspended = helm_gitops.find_controllers(
+        access, place, _objects(access, place, current), suspending=False
+    ).pending()
+    if current is None or not suspended:
+        return None
+    return Pinned(
+        _reference(current, history), None, f"Suspended until somebody rolls forward: {', '.join(suspended)}."
+    )
+
+
+def gitops_refusals(access: Access) -> list[str]:
+    """Return why a rollback could not suspend the release's GitOps controller. Raises ProviderError."""
+    place = place_of(access)
+    objects = _objects(access, place, _deployed(helm_records.history(access, place)))
+    return helm_gitops.find_controllers(access, place, objects, suspending=True).refusals()
 
 
 def settle(access: Access, call: Call) -> Settled:
-    """Say what the revision is, and write down its fingerprint. Raises ProviderError where only Helm can go there."""
+    """Record the revision's fingerprint and what the step deletes and suspends. Raises ProviderError."""
+    if call.parameters.get(DELETES.name) or call.parameters.get(UNDO_DELETES.name):
+        return Settled(refusals=[f"The plan fills in “{DELETES.name}” and “{UNDO_DELETES.name}”. Leave them empty."])
     place = place_of(access)
-    known = helm_records.history(access, place)
-    chosen = _wanted(call, known)
-    if hooks := helm_records.hooks_on(helm_records.record(access, place, chosen.number), ROLLBACK_HOOKS):
-        raise ProviderError(
-            f"The chart has work for Helm to do at a rollback ({', '.join(hooks)}), which only Helm itself does. Type "
-            f"`helm rollback {place.name} {chosen.number} --namespace {place.namespace}`."
+    history = helm_records.history(access, place)
+    target = _wanted(call, history)
+    findings = [("ok", f"Revision {target.number} of the release {place.name} is {target.chart} with {target.image}.")]
+    if hooks := helm_records.hooks_on(helm_records.record(access, place, target.number), ROLLBACK_HOOKS):
+        text = (
+            f"This step does not run the chart's rollback hooks ({', '.join(hooks)}). If you need them, run "
+            f"`helm rollback {place.name} {target.number} --namespace {place.namespace}` instead."
         )
-    told = [("ok", f"Revision {chosen.number} of the release {place.name} is {chosen.chart} with {chosen.image}.")]
-    for one in _workloads(access, place, chosen):
-        try:
-            told += gitops.told(access, workloads.read(access, one))
-        except ProviderError:
-            continue  # the older revision has a workload that is not there now
-    return Settled({"template": chosen.fingerprint}, tuple(told))
+        findings.append(("warning", text))
+    current_objects, target_objects = _objects(access, place, _deployed(history)), _objects(access, place, target)
+    controllers = _controllers(access, call, [*current_objects, *target_objects])
+    if refusals := controllers.refusals():
+        return Settled(refusals=refusals)
+    deletions = helm_deletions.plan(manifests.ObjectReader(access, place), current_objects, target_objects)
+    return Settled(
+        {"template": target.fingerprint, **deletions.parameters},
+        (*findings, *deletions.told, *controllers.warnings()),
+        deletions.losses,
+    )
 
 
 def observe(access: Access, call: Call, sending: Sending | None = None) -> Observation:
-    """Say which revision Helm has deployed, and whether the workload still runs it."""
+    """Report the deployed revision. The step is not done while a GitOps controller is in the wrong state."""
     place = place_of(access)
-    known = helm_records.history(access, place)
+    history = helm_records.history(access, place)
+    observation = _observe_release(access, place, call, history)
+    if observation.seen is not Seen.DESIRED:
+        return observation
+    controllers = _controllers(access, call, _objects(access, place, _deployed(history)))
+    state = "not suspended" if controllers.suspending else "still suspended"
+    if problems := [f"{name} is {state}." for name in controllers.pending()] or controllers.refusals():
+        return replace(observation, seen=Seen.OTHER, summary=" ".join([observation.summary, *problems]))
+    return observation
+
+
+def _observe_release(access: Access, place: Place, call: Call, known: Sequence[Release]) -> Observation:
+    """Say which revision Helm has deployed, and whether the workload still runs it."""
     wanted, now = _wanted(call, known), _deployed(known)
     runs = _image_of(access, place, now) if now else ""
     changed = f" But {now.workload} runs {runs}." if now and runs and runs != now.image else ""
@@ -105,25 +150,57 @@ def observe(access: Access, call: Call, sending: Sending | None = None) -> Obser
 
 
 def apply(access: Access, call: Call, sending: Sending) -> Outcome:
-    """Write the next revision, put everything of the old one back, and call that revision deployed.
+    """Deploy the target as the next revision. GitOps controllers are suspended first, or resumed last.
 
-    Each request sets an absolute state. What was begun and not finished is gone on with.
+    Only objects that the approved call lists are deleted. Every request is idempotent, and a retry continues an
+    unfinished revision.
     """
     place = place_of(access)
-    known = helm_records.history(access, place)
-    chosen, newest = _wanted(call, known), known[0]
-    target = helm_records.record(access, place, chosen.number)
+    history = helm_records.history(access, place)
+    target = _wanted(call, history)
+    current_objects, target_objects = _objects(access, place, _deployed(history)), _objects(access, place, target)
+    controllers = _controllers(access, call, [*current_objects, *target_objects])
+    if refusals := controllers.refusals():
+        return refused(f"{' '.join(refusals)} Nothing was sent.")
+    gitops_changes = controllers.changes(sending)
+    if gitops_changes and _observe_release(access, place, call, history).seen is Seen.DESIRED:
+        return outcomes.in_turn(*gitops_changes)
+
     cluster = manifests.Objects(access, sending, place)
-    deeds = _deeds(access, place, cluster, target, _deployed(known))  # what cannot be done is found before anything is
-    if newest.status == PENDING and newest.fingerprint == chosen.fingerprint:
+    for item in target_objects:
+        cluster.path_of(item)  # fail on an unknown kind before anything changes
+    removed = helm_deletions.removed_objects(cluster, current_objects, target_objects)
+    approved_deletions = call.parameters.get(DELETES.name) or ()
+    deeds: list[Deed] = [(cluster.apply, item) for item in target_objects]
+    deeds += [(cluster.delete, item) for item in removed if cluster.identifier(item) in approved_deletions]
+    not_deleted = helm_deletions.unapproved(cluster, removed, approved_deletions)
+    deploy: Callable[[], Outcome | None] = partial(_deploy, access, sending, place, history, target, deeds)
+    changes = [*gitops_changes, deploy] if controllers.suspending else [deploy, *gitops_changes]
+    outcome = outcomes.in_turn(*changes)
+    if outcome.kind is not OutcomeKind.SUCCEEDED or not not_deleted:
+        return outcome
+    message = f"{outcome.message} Not deleted, because the approved plan does not list them: {', '.join(not_deleted)}."
+    return replace(outcome, message=message, evidence={**outcome.evidence, "not_deleted": not_deleted})
+
+
+def _deploy(
+    access: Access, sending: Sending, place: Place, known: Sequence[Release], target: Release, deeds: Sequence[Deed]
+) -> Outcome:
+    """Write the next revision's record, apply and delete the objects, and mark that revision as deployed."""
+    newest = known[0]
+    if newest.status == PENDING and newest.fingerprint == target.fingerprint:
         number = newest.number
     else:
         number = newest.number + 1
-        said = helm_records.following(target, helm_records.record(access, place, newest.number), number)
-        labels = helm_records.labels_of(access, place, chosen.number)
-        begun = helm_records.create(access, sending, place, said, labels)
-        if begun.kind is not OutcomeKind.SUCCEEDED:
-            return begun
+        try:
+            target_record = helm_records.record(access, place, target.number)
+            record = helm_records.following(target_record, helm_records.record(access, place, newest.number), number)
+            labels = helm_records.labels_of(access, place, target.number)
+        except ProviderError as error:  # a controller may be suspended by now, so this is not "nothing was sent"
+            return Outcome(OutcomeKind.REJECTED, str(error), retryable=True)
+        creation = helm_records.create(access, sending, place, record, labels)
+        if creation.kind is not OutcomeKind.SUCCEEDED:
+            return creation
     try:
         failed = _put_back(sending, deeds)
         if failed and failed.kind is OutcomeKind.REJECTED and not failed.retryable:
@@ -179,32 +256,19 @@ def _none_left(access: Access, call: Call, sending: Sending) -> Verification:
     return Verification(Proof.SATISFIED if done else Proof.NOT_YET, seen.summary)
 
 
-def inverse(call: Call, baseline: Observation) -> Call | None:
-    """Return the call that deploys the revision of before again."""
-    revision, fingerprint = baseline.readings.get("revision"), baseline.identity.get("template")
-    if not revision or fingerprint == call.parameters.get("template"):
-        return None
-    return Call(OTHER_WAY[call.action], {"deployment": revision, "template": fingerprint})
-
-
 def _marking(access: Access, sending: Sending, place: Place, number: int, status: str) -> Callable[[], Outcome]:
     return lambda: helm_records.mark(access, sending, place, number, status)
 
 
-def _deeds(
-    access: Access, place: Place, cluster: manifests.Objects, target: dict[str, Any], now: Release | None
-) -> Sequence[Deed]:
-    """Return what puts the release back: apply all that the revision had, then delete what came after it.
+def _objects(access: Access, place: Place, revision: Release | None) -> list[manifests.Body]:
+    """Return the objects in a revision's manifest. Raises ProviderError."""
+    if revision is None:
+        return []
+    return manifests.objects(str(helm_records.record(access, place, revision.number).get("manifest") or ""))
 
-    Raises ProviderError for what the cluster no longer knows.
-    """
-    wanted = manifests.objects(str(target.get("manifest") or ""))
-    kept = {cluster.key(one) for one in wanted}
-    there = manifests.objects(str(helm_records.record(access, place, now.number).get("manifest") or "")) if now else []
-    gone = [one for one in there if cluster.key(one) not in kept]
-    for one in (*wanted, *gone):
-        cluster.path_of(one)
-    return [(cluster.apply, one) for one in wanted] + [(cluster.delete, one) for one in gone]
+
+def _controllers(access: Access, call: Call, objects: Sequence[manifests.Body]) -> helm_gitops.Controllers:
+    return helm_gitops.find_controllers(access, place_of(access), objects, suspending=call.action == ROLLBACK.name)
 
 
 def _put_back(sending: Sending, deeds: Sequence[Deed]) -> Outcome | None:
@@ -257,8 +321,7 @@ def _reference(one: Release, known: Sequence[Release]) -> str:
 
 
 def _workloads(access: Access, place: Place, one: Release) -> list[Place]:
-    said = helm_records.record(access, place, one.number)
-    return manifests.workloads(manifests.objects(str(said.get("manifest") or "")), place)
+    return manifests.workloads(_objects(access, place, one), place)
 
 
 def _image_of(access: Access, place: Place, one: Release) -> str:
@@ -279,7 +342,6 @@ WAY = Way(
     apply,
     verify,
     stays=("What charts never contain: data in databases, queues and volumes.", "Hooks of the chart are not run."),
-    inverse=inverse,
     settle=settle,
 )
 LEFTOVERS = Way(_older_pods, _wait_for_them, _none_left)

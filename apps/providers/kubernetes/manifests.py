@@ -76,12 +76,67 @@ def _workload_kind(item: Any) -> Kind | None:
     return next((kind for kind in KINDS if (kind.title, kind.api) == (kind_of(item), group)), None)
 
 
-class Objects:
-    """The objects of a release in its cluster: found by their kind, applied, deleted."""
+def has_keep_policy(item: Body) -> bool:
+    """Return whether an object has the annotation that stops Helm from deleting it."""
+    return bool(dig(item, "metadata", "annotations", KEEP) == "keep")
+
+
+class ObjectReader:
+    """Locates and reads the objects of a release in its cluster."""
+
+    def __init__(self, access: Access, release: Place) -> None:
+        self.access, self.release = access, release
+        self.kinds: dict[str, Mapping[str, Any]] = {}
+
+    def read(self, item: Body) -> Body | None:
+        """Return the live object, or None if it does not exist. Raises ProviderError."""
+        return protocol.read_optional(self.access, self.path_of(item))
+
+    def key(self, item: Body) -> tuple[str, str, str, str]:
+        """Return what tells an object from all others, whatever the version of its kind."""
+        group = str(item.get("apiVersion")).rpartition("/")[0]
+        return group, kind_of(item), str(dig(item, "metadata", "namespace") or self.release.namespace), name_of(item)
+
+    def path_of(self, item: Body) -> str:
+        """Return where the cluster has an object. Raises ProviderError for a kind that it does not know."""
+        kind = self._resource(item)
+        namespace = dig(item, "metadata", "namespace") or self.release.namespace
+        within = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
+        return f"{_api_path(item)}{within}/{dig(kind, 'name')}/{name_of(item)}"
+
+    def identifier(self, item: Body) -> str:
+        """Return the unique name by which a plan lists an object, such as "Deployment.apps shop/web"."""
+        group, kind, namespace, name = self.key(item)
+        qualified_kind = f"{kind}.{group}" if group else kind
+        is_namespaced = dig(self._resource(item), "namespaced")
+        return f"{qualified_kind} {namespace}/{name}" if is_namespaced else f"{qualified_kind} {name}"
+
+    def _resource(self, item: Body) -> Any:
+        """Return the API discovery entry for an object's kind. Raises ProviderError if there is none."""
+        version = str(item.get("apiVersion"))
+        if version not in self.kinds:
+            resources = dig(protocol.read(self.access, _api_path(item)), "resources") or []
+            self.kinds[version] = {
+                str(dig(resource, "kind")): resource for resource in resources if "/" not in str(dig(resource, "name"))
+            }
+        if kind_of(item) not in self.kinds[version]:
+            raise ProviderError(
+                f"The cluster no longer knows {kind_of(item)} of {version}, which the revision contains."
+            )
+        return self.kinds[version][kind_of(item)]
+
+
+def _api_path(item: Body) -> str:
+    version = str(item.get("apiVersion"))
+    return f"/apis/{version}" if "/" in version else f"/api/{version}"
+
+
+class Objects(ObjectReader):
+    """Applies and deletes the objects of a release."""
 
     def __init__(self, access: Access, sending: Sending, release: Place) -> None:
-        self.access, self.sending, self.release = access, sending, release
-        self.kinds: dict[str, Mapping[str, Any]] = {}
+        super().__init__(access, release)
+        self.sending = sending
 
     def apply(self, item: Body) -> Outcome | None:
         """Make an object what the manifest says. Returns how that failed, or None. Raises ProviderError."""
@@ -103,34 +158,17 @@ class Objects:
         return None if answer.ok else self._failed(answer, "apply", item)
 
     def delete(self, item: Body) -> Outcome | None:
-        """Take an object away that the chart did not have then. Returns how that failed, or None."""
-        if dig(item, "metadata", "annotations", KEEP) == "keep":
+        """Delete an object unless its live state has the keep policy. Return the failure, or None.
+
+        Raises ProviderError if the object cannot be read.
+        """
+        live_object = self.read(item)
+        if live_object is None or has_keep_policy(live_object):
             return None
-        body = {"propagationPolicy": "Background"}
+        body = {"propagationPolicy": "Background", "preconditions": {"uid": dig(live_object, "metadata", "uid")}}
         api = protocol.API
         answer = api.change(protocol.reached(self.access), self.sending, "DELETE", self.path_of(item), body=body)
         return None if answer.ok or answer.status == 404 else self._failed(answer, "delete", item)
-
-    def key(self, item: Body) -> tuple[str, str, str, str]:
-        """Return what tells an object from all others, whatever the version of its kind."""
-        group = str(item.get("apiVersion")).rpartition("/")[0]
-        return group, kind_of(item), str(dig(item, "metadata", "namespace") or self.release.namespace), name_of(item)
-
-    def path_of(self, item: Body) -> str:
-        """Return where the cluster has an object. Raises ProviderError for a kind that it does not know."""
-        version = str(item.get("apiVersion"))
-        base = f"/apis/{version}" if "/" in version else f"/api/{version}"
-        if version not in self.kinds:
-            told = dig(protocol.read(self.access, base), "resources") or []
-            self.kinds[version] = {str(dig(one, "kind")): one for one in told if "/" not in str(dig(one, "name"))}
-        kind = self.kinds[version].get(kind_of(item))
-        if kind is None:
-            raise ProviderError(
-                f"The cluster no longer knows {kind_of(item)} of {version}, which the revision contains."
-            )
-        namespace = dig(item, "metadata", "namespace") or self.release.namespace
-        within = f"/namespaces/{namespace}" if dig(kind, "namespaced") else ""
-        return f"{base}{within}/{dig(kind, 'name')}/{name_of(item)}"
 
     def _ours(self, item: Body) -> Body:
         """Return the object with the marks by which Helm knows its own."""

@@ -7,8 +7,6 @@ from apps.providers.endings import dig
 from apps.providers.kubernetes import helm, hosted, protocol, revisions, rollout
 from apps.providers.kubernetes.workloads import HELM, ROLLOUT, Place, Workload, place_of, workload
 
-REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
-
 
 def findings(access: Access) -> list[Finding]:
     """Return one sentence for each thing that was looked at. Raises nothing."""
@@ -34,10 +32,10 @@ def _of_release(access: Access, place: Place) -> list[Finding]:
         told.append(Finding("ok", f"Revision {now.reference} serves, according to {now.source}.", "live"))
     else:
         told.append(Finding("warning", f"It is not clear what serves, according to {now.source}.", "live"))
-    if not _may(access, place, "patch", "", "secrets"):
+    if not protocol.is_allowed(access, place.namespace, "patch", "", "secrets"):
         text = "The service account may not write Helm's records. Give it the Role for Helm from the provider's README."
         told.append(Finding("error", text, "rights"))
-    return told
+    return told + [Finding("error", refusal, "rights") for refusal in helm.gitops_refusals(access)]
 
 
 def _rights(access: Access, found: Workload) -> list[Finding]:
@@ -55,19 +53,7 @@ def _rights(access: Access, found: Workload) -> list[Finding]:
 
 
 def _may_patch(access: Access, place: Place, part: str) -> bool:
-    return _may(access, place, "patch", place.kind.api, place.kind.plural, place.name, part)
-
-
-def _may(access: Access, place: Place, verb: str, group: str, resource: str, name: str = "", part: str = "") -> bool:
-    """Ask the cluster whether it would allow something. Raises ProviderError."""
-    asked = {"namespace": place.namespace, "verb": verb, "group": group, "resource": resource, "name": name}
-    asked["subresource"] = part
-    review = {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SelfSubjectAccessReview",
-        "spec": {"resourceAttributes": asked},
-    }
-    return dig(protocol.read(access, REVIEWS, method="POST", body=review), "status", "allowed") is True
+    return protocol.is_allowed(access, place.namespace, "patch", place.kind.api, place.kind.plural, place.name, part)
 
 
 def _live(access: Access, found: Workload) -> list[Finding]:

@@ -23,6 +23,7 @@ from apps.providers.outbound import Policy
 NAME = "Kubernetes"
 POD_FILES = Path("/var/run/secrets/kubernetes.io/serviceaccount")  # where Kubernetes puts them into each pod
 PATCH = {"Content-Type": "application/json-patch+json"}
+REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 LONGEST_NAME = 253
 
 
@@ -77,6 +78,29 @@ def read(access: Access, path: str, query: Query | None = None, **more: Any) -> 
     if not answer.ok:
         raise API.unreadable(reached(access), answer, _called(path))
     return answer.json()
+
+
+def read_optional(access: Access, path: str) -> Any:
+    """Return the object at `path`, or None on a 404. Raises ProviderError, or Denied if a retry will not help."""
+    response = ask(access, path)
+    if response.status == 404:
+        return None
+    if not response.ok:
+        raise API.unreadable(reached(access), response, _called(path))
+    return response.json()
+
+
+def is_allowed(
+    access: Access, namespace: str, verb: str, group: str, resource: str, name: str = "", subresource: str = ""
+) -> bool:
+    """Return whether RBAC allows the service account a request. Raises ProviderError."""
+    attributes = {"namespace": namespace, "verb": verb, "group": group, "resource": resource, "name": name}
+    review = {
+        "apiVersion": "authorization.k8s.io/v1",
+        "kind": "SelfSubjectAccessReview",
+        "spec": {"resourceAttributes": {**attributes, "subresource": subresource}},
+    }
+    return dig(read(access, REVIEWS, method="POST", body=review), "status", "allowed") is True
 
 
 def ask(access: Access, path: str, query: Query | None = None, **more: Any) -> Answer:

@@ -174,3 +174,10 @@ class Kubernetes(Provider):
     def what_stays(self, call: Call) -> Sequence[str]:
         """Say what the call does not bring back."""
         return WAYS[call.action].stays
+
+    def what_stays_for(self, access: Access, call: Call) -> Sequence[str]:
+        """Return what the call does not restore, which differs between a Helm release and a single workload."""
+        try:
+            return _way(access, call).stays
+        except ProviderError:  # invalid settings, which `settle` reports
+            return self.what_stays(call)

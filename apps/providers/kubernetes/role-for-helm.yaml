@@ -10,6 +10,9 @@ rules:
   - apiGroups: [apps, autoscaling, batch, networking.k8s.io, policy]
     resources: ["*"]
     verbs: [get, list, create, patch, delete]
+  - apiGroups: [helm.toolkit.fluxcd.io]     # Flux: a rollback suspends the HelmRelease
+    resources: [helmreleases]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -25,7 +25,7 @@ from apps.providers.base import (
 from apps.providers.endings import later
 from apps.providers.kubernetes import argo_rollouts, gitops, images, leftovers, outcomes, protocol, revisions, rollout
 from apps.providers.kubernetes.action_kind import Way
-from apps.providers.kubernetes.actions import PROMOTE, ROLLBACK
+from apps.providers.kubernetes.actions import DELETES, PROMOTE, ROLLBACK, UNDO_DELETES
 from apps.providers.kubernetes.revisions import Revision
 from apps.providers.kubernetes.workloads import ROLLOUT, Workload, workload
 
@@ -161,7 +161,10 @@ def inverse(call: Call, baseline: Observation) -> Call | None:
     revision, template = baseline.readings.get("revision"), baseline.identity.get("template")
     if not revision or template == call.parameters.get("template"):
         return None
-    return Call(OTHER_WAY[call.action], {"deployment": revision, "template": template})
+    parameters = {"deployment": revision, "template": template}
+    if undo_deletes := call.parameters.get(UNDO_DELETES.name):
+        parameters[DELETES.name] = undo_deletes
+    return Call(OTHER_WAY[call.action], parameters)
 
 
 def described(revision: Revision, found: Workload) -> str:

@@ -252,7 +252,7 @@ def _what_stays(wish: Wish, gone: TakenBack, readings: Sequence[Reading], verdic
             for change in gone.env_changes
         ]
     for reading in readings:
-        stays += reading.provider.what_stays(reading.call)
+        stays += reading.provider.what_stays_for(reading.access, reading.call)
     return list(dict.fromkeys(stays))
 
 

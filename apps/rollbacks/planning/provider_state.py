@@ -69,6 +69,9 @@ def _settle(reading: Reading) -> Observation | None:
         return Observation(Seen.UNREADABLE, str(error))
     position = reading.said["position"]
     reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in settled.told]
+    reading.refusals = (*reading.refusals, *settled.refusals)
+    if settled.losses:
+        reading.said.setdefault("losses", []).extend(settled.losses)
     if settled.parameters:
         reading.said["parameters"] = parameters = {**reading.call.parameters, **settled.parameters}
         reading.call = replace(reading.call, parameters=parameters)

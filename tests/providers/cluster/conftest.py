@@ -6,10 +6,12 @@ import itertools
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from apps.providers import kubernetes
 from apps.providers.base import Access, Call, Outcome, OutcomeKind, Proof, Seen, Sending, Verification
 from apps.providers.kubernetes import rollout, workloads
 from apps.providers.kubernetes.provider import Kubernetes
@@ -19,6 +21,8 @@ from tests.providers.cluster.control_plane import Cluster
 from tests.providers.cluster.kubelet import MERGE, Kubelet
 
 GOOD, BAD = "registry.example/shop/web:2.30.4", "registry.example/shop/web:2.31.0"
+APPLICATIONS = "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications"
+README = Path(kubernetes.__file__).with_name("README.md")
 NUMBERS = itertools.count(1)
 
 
@@ -42,6 +46,17 @@ def machines(cluster: Cluster) -> Iterator[Kubelet]:
     made = Kubelet(cluster)
     yield made
     made.close()
+
+
+@pytest.fixture(scope="session")
+def argo(cluster: Cluster) -> str:
+    """Argo CD's own kind of object, where it keeps them."""
+    cluster.define("applications", "Application")
+    cluster.ask("POST", "/api/v1/namespaces", {"metadata": {"name": "argocd"}})
+    words = "create role rollback-portal --namespace argocd --verb=get,patch --resource=applications.argoproj.io"
+    assert f"`kubectl {words}`" in README.read_text()
+    cluster.kubectl(*words.split())
+    return APPLICATIONS
 
 
 @dataclass

@@ -82,24 +82,25 @@ class Cluster:
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/rollback-portal/token"
         return str(self.ask("POST", path, {"spec": {"expirationSeconds": 3600}})["status"]["token"])
 
-    def define(self, plural: str, kind: str) -> None:
-        """Make a kind of objects as the projects of Argo have them, with any fields, and wait until it can be used."""
+    def define(self, plural: str, kind: str, api_version: str = "argoproj.io/v1alpha1") -> None:
+        """Create a CRD that accepts any fields, and wait until it is served."""
+        group, _, version_name = api_version.partition("/")
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
         version = {
-            "name": "v1alpha1",
+            "name": version_name,
             "served": True,
             "storage": True,
             "schema": schema,
             "subresources": {"status": {}},
         }
         names = {"plural": plural, "kind": kind}
-        spec = {"group": "argoproj.io", "scope": "Namespaced", "names": names, "versions": [version]}
-        definition = {"metadata": {"name": f"{plural}.argoproj.io"}, "spec": spec}
+        spec = {"group": group, "scope": "Namespaced", "names": names, "versions": [version]}
+        definition = {"metadata": {"name": f"{plural}.{group}"}, "spec": spec}
         self.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
 
         def is_served() -> bool:
             try:
-                self.ask("GET", f"/apis/argoproj.io/v1alpha1/{plural}")
+                self.ask("GET", f"/apis/{api_version}/{plural}")
             except HTTPError:
                 return False
             return True

@@ -2,30 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from apps.providers import kubernetes
 from apps.providers.base import OutcomeKind, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
-from tests.providers.cluster.control_plane import Cluster
 
-APPLICATIONS = "/apis/argoproj.io/v1alpha1/namespaces/argocd/applications"
-README = Path(kubernetes.__file__).with_name("README.md")
 RECONCILE = "kustomize.toolkit.fluxcd.io/reconcile"
-
-
-@pytest.fixture(scope="session")
-def argo(cluster: Cluster) -> str:
-    """Argo CD's own kind of object, where it keeps them."""
-    cluster.define("applications", "Application")
-    cluster.ask("POST", "/api/v1/namespaces", {"metadata": {"name": "argocd"}})
-    words = "create role rollback-portal --namespace argocd --verb=get,patch --resource=applications.argoproj.io"
-    assert f"`kubectl {words}`" in README.read_text()
-    cluster.kubectl(*words.split())
-    return APPLICATIONS
 
 
 def test_a_rollback_switches_the_sync_of_argo_cd_off_and_going_forward_on(shop: Shop, argo: str) -> None:

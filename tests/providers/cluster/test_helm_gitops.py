@@ -1,0 +1,127 @@
+"""What the plan of a Helm rollback says about Flux and Argo CD is what the step does."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from apps.providers.base import OutcomeKind, Seen
+from apps.timeline.answers import Unacceptable
+from tests.providers.cluster.conftest import README, Shop
+from tests.providers.cluster.control_plane import Cluster
+from tests.providers.cluster.test_helm import released, told
+from tests.providers.cluster.test_helm_deletions import propose
+from tests.rollbacks.conftest import Stage, stage
+
+__all__ = ["released", "stage"]
+
+FLUX_API = "helm.toolkit.fluxcd.io/v2"
+
+
+@pytest.fixture(scope="session")
+def flux(cluster: Cluster) -> None:
+    cluster.define("helmreleases", "HelmRelease", FLUX_API)
+
+
+def label_for_flux(shop: Shop, namespace: str) -> None:
+    labels = ("helm.toolkit.fluxcd.io/name=shop", f"helm.toolkit.fluxcd.io/namespace={namespace}")
+    shop.kubectl("label", "deployment/web", *labels)
+
+
+def create_helm_release(shop: Shop, namespace: str, **spec: Any) -> str:
+    """Put the release under Flux, and return the API path of its HelmRelease."""
+    path = f"/apis/{FLUX_API}/namespaces/{namespace}/helmreleases"
+    body = {"apiVersion": FLUX_API, "kind": "HelmRelease", "metadata": {"name": "shop"}}
+    shop.cluster.ask("POST", path, {**body, "spec": {"interval": "5m", **spec}})
+    label_for_flux(shop, namespace)
+    return f"{path}/shop"
+
+
+def warnings_about(shop: Shop, name: str, action: str, revision: str) -> list[str]:
+    findings = shop.provider.settle(shop.access, shop.call(action, revision)).told
+    return [text for level, text in findings if level == "warning" and name in text]
+
+
+def test_rollback_suspends_the_helm_release_and_roll_forward_resumes_it(released: Shop, flux: None) -> None:
+    shop = released
+    path = create_helm_release(shop, shop.namespace)
+    assert warnings_about(shop, "Flux", "rollback", "1")
+    rollback = shop.planned("rollback", deployment="1")
+
+    assert shop.apply(rollback).kind is OutcomeKind.SUCCEEDED
+    assert shop.cluster.ask("GET", path)["spec"] == {"interval": "5m", "suspend": True}
+    assert shop.provider.observe(shop.access, rollback).seen is Seen.DESIRED
+    assert shop.provider.pinned(shop.access)
+
+    assert warnings_about(shop, "Flux", "promote", "2")
+    assert shop.apply(shop.planned("promote", deployment="2")).kind is OutcomeKind.SUCCEEDED
+    assert shop.cluster.ask("GET", path)["spec"] == {"interval": "5m"}
+    assert shop.provider.pinned(shop.access) is None
+
+
+def test_rollback_is_not_done_while_flux_is_active(released: Shop, flux: None) -> None:
+    path = create_helm_release(released, released.namespace)
+    call = released.planned("rollback", deployment="2")
+
+    assert released.provider.observe(released.access, call).seen is Seen.OTHER
+    assert released.apply(call).kind is OutcomeKind.SUCCEEDED
+    assert released.cluster.ask("GET", path)["spec"]["suspend"] is True
+    assert len(told(released)) == 2
+
+
+def test_suspension_by_somebody_else_is_left_alone(released: Shop, flux: None) -> None:
+    path = create_helm_release(released, released.namespace, suspend=True)
+    for action, revision in (("rollback", "1"), ("promote", "2")):
+        assert not warnings_about(released, "Flux", action, revision)
+        assert released.apply(released.planned(action, deployment=revision)).kind is OutcomeKind.SUCCEEDED
+        assert released.cluster.ask("GET", path)["spec"]["suspend"] is True
+
+
+def test_plan_is_refused_until_the_helm_release_may_be_patched(stage: Stage, released: Shop, flux: None) -> None:
+    shop, namespace = released, f"flux-{released.namespace}"
+    shop.cluster.kubectl("create", "namespace", namespace)
+    path = create_helm_release(shop, namespace)
+    call = shop.call("rollback", "1")
+
+    def grant(verb: str) -> None:
+        resource = "--resource=helmreleases.helm.toolkit.fluxcd.io"
+        assert resource in README.read_text()
+        account = f"--serviceaccount={shop.namespace}:rollback-portal"
+        shop.cluster.kubectl("create", "role", verb, f"--namespace={namespace}", f"--verb={verb}", resource)
+        shop.cluster.kubectl("create", "rolebinding", verb, f"--namespace={namespace}", f"--role={verb}", account)
+
+    with pytest.raises(Unacceptable):
+        propose(stage, shop)
+    for verb in ("get", "patch"):
+        assert shop.provider.settle(shop.access, call).refusals
+        assert "error" in [finding.level for finding in shop.provider.check(shop.access)]
+        assert shop.apply(call).kind is OutcomeKind.REJECTED, "a plan that was approved earlier"
+        assert len(told(shop)) == 2
+        grant(verb)
+    assert not shop.provider.settle(shop.access, call).refusals
+    assert shop.apply(call).kind is OutcomeKind.SUCCEEDED
+    assert shop.cluster.ask("GET", path)["spec"]["suspend"] is True
+
+
+def test_missing_helm_release_is_a_warning(released: Shop, flux: None) -> None:
+    label_for_flux(released, released.namespace)
+    assert warnings_about(released, "Flux", "rollback", "1")
+    assert released.apply(released.planned("rollback", deployment="1")).kind is OutcomeKind.SUCCEEDED
+    assert released.provider.pinned(released.access) is None
+
+
+def test_rollback_disables_argo_cd_sync_and_roll_forward_restores_it(released: Shop, argo: str) -> None:
+    shop, policy = released, {"automated": {"selfHeal": True}}
+    application = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Application", "spec": {"syncPolicy": policy}}
+    shop.cluster.ask("POST", argo, {**application, "metadata": {"name": shop.namespace}})
+    account = f"--serviceaccount={shop.namespace}:rollback-portal"
+    shop.cluster.kubectl(
+        "create", "rolebinding", shop.namespace, "--namespace=argocd", "--role=rollback-portal", account
+    )
+    shop.kubectl("annotate", "deployment/web", f"argocd.argoproj.io/tracking-id={shop.namespace}:apps/Deployment:web")
+
+    for action, revision, expected_policy in (("rollback", "1", {}), ("promote", "2", policy)):
+        assert warnings_about(shop, "Argo CD", action, revision)
+        assert shop.apply(shop.planned(action, deployment=revision)).kind is OutcomeKind.SUCCEEDED
+        assert shop.cluster.ask("GET", f"{argo}/{shop.namespace}")["spec"]["syncPolicy"] == expected_policy
