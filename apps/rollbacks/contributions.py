@@ -21,7 +21,7 @@ from apps.approvals.questions import unasked_start
 from apps.deployments.freezes.held_runs import Held
 from apps.deployments.models import Deployment, Environment, FreezeSwitch, Service
 from apps.deployments.production.witnesses import Cause
-from apps.deployments.versions import spellings
+from apps.deployments.releases.identity import is_release
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep, Outlook, Promise
 from apps.playbooks import library, upkeep
@@ -79,10 +79,11 @@ def _builder(environment: Environment) -> Rollback | None:
     return None
 
 
-def a_fix_goes_first(service: Service, environment: Environment, version: str) -> list[str]:
+def a_fix_goes_first(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """No other release goes out while a fix is brought into production and watched there."""
     runs = Rollback.objects.filter(environment=environment, kind="forward", state__in=ACTIVE)
-    run = runs.exclude(target__version__in=spellings(version)).select_related("revision__playbook").first()
+    runs = runs.select_related("revision__playbook", "target__environment").order_by("pk")
+    run = next((run for run in runs if not (run.target and is_release(run.target, version, commit))), None)
     if run is None or run.approved_at is None:
         return []
     return [

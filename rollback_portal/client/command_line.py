@@ -127,8 +127,8 @@ def _add_rollbacks(propose: ArgumentParser, approve: ArgumentParser) -> None:
 def _add_releases(gate: ArgumentParser, register: ArgumentParser) -> None:
     for parser in (gate, register):
         parser.add_argument("version")
+        parser.add_argument("--commit", metavar="SHA", help="the commit that the version is built from")
     register.add_argument("--reference", required=True, metavar="ID", help="the host's own id of the deployment")
-    register.add_argument("--commit")
     register.add_argument("--author")
     register.add_argument("--summary")
     register.add_argument("--flag", action="append", default=[], help="a feature flag that came with it")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from argparse import Namespace
 from typing import Any
 
@@ -9,12 +10,25 @@ from rollback_portal.client import places
 from rollback_portal.client.portal import Misused, Portal, Refusal
 from rollback_portal.client.terminal import plain
 
+CI_VARIABLES = (("GITHUB_REF_NAME", "GITHUB_SHA"), ("CI_COMMIT_REF_NAME", "CI_COMMIT_SHA"))  # ref name, commit
+
 
 def gate(portal: Portal, given: Namespace) -> dict[str, Any]:
     """Ask whether a version may go out."""
     service, environment = places.place(portal, given.service, given.environment)
-    verdict: dict[str, Any] = portal.get("/gate", service=service, environment=environment, version=given.version)
+    commit = given.commit or _get_ci_commit(given.version)
+    verdict: dict[str, Any] = portal.get(
+        "/gate", service=service, environment=environment, version=given.version, commit=commit
+    )
     return {**verdict, "service": service, "environment": environment, "version": given.version}
+
+
+def _get_ci_commit(version: str) -> str | None:
+    """Return the commit of the running CI job if `version` is the name of its branch or tag.
+
+    Copies of older jobs pass only that name, but they download this client on every run.
+    """
+    return next((os.environ.get(sha) for ref, sha in CI_VARIABLES if os.environ.get(ref) == version), None)
 
 
 def verdict(found: dict[str, Any]) -> str:

@@ -132,6 +132,7 @@ class GateQuestion(rest_api.Body):
     service: str
     environment: str
     version: str = Field(min_length=1, max_length=100)
+    commit: str = Field("", max_length=64, description="The commit to deploy. Tells apart releases with one version.")
 
 
 @router.get("/services", response=Services, summary="List services and their environments")
@@ -266,7 +267,7 @@ def ask_gate(request: Request, asked: Query[GateQuestion]) -> dict[str, Any]:
     service = service_named(request, asked.service)
     environment = environment_named(request, service, asked.environment)
     permissions.may_see_releases(request.actor, environment).or_refuse()
-    verdict = gate.gate(service, environment, asked.version)
+    verdict = gate.gate(service, environment, asked.version, asked.commit)
     return {"pass": verdict.passes, "reasons": list(verdict.reasons)}
 
 

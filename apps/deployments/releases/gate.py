@@ -13,7 +13,7 @@ from apps.deployments.plans import has_plan
 from apps.deployments.releases import redeployment
 from apps.deployments.versions import spellings
 
-Check = Callable[[Service, Environment, str], list[str]]
+Check = Callable[[Service, Environment, str, str], list[str]]  # the strings are the version and the commit
 _more: list[Check] = []
 
 
@@ -25,9 +25,9 @@ class Verdict:
     reasons: tuple[str, ...]
 
 
-def gate(service: Service, environment: Environment, version: str) -> Verdict:
-    """Say whether `version` may be deployed, with every reason why not."""
-    reasons = tuple(reason for check in (*CHECKS, *_more) for reason in check(service, environment, version))
+def gate(service: Service, environment: Environment, version: str, commit: str = "") -> Verdict:
+    """Say whether `version` may be deployed, with every reason why not. `commit` is empty if unknown."""
+    reasons = tuple(reason for check in (*CHECKS, *_more) for reason in check(service, environment, version, commit))
     return Verdict(not reasons, reasons)
 
 
@@ -36,7 +36,7 @@ def offer_check(check: Check) -> None:
     _more.append(check)
 
 
-def releases_are_allowed(service: Service, environment: Environment, version: str) -> list[str]:
+def releases_are_allowed(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """No freeze stops deployments here."""
     found = Freeze.objects.active().covering(environment).filter(stops="deployments").order_by("pk")
     reasons = [_stopped(freeze) for freeze in found.select_related("service", "environment__service")]
@@ -48,13 +48,14 @@ def _stopped(freeze: Freeze) -> str:
     return f"Releases of {scope_in_words(freeze)} are frozen since {since}: {freeze.reason}"
 
 
-def its_root_cause_is_agreed_on(service: Service, environment: Environment, version: str) -> list[str]:
+def its_root_cause_is_agreed_on(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """After a rollback a version goes out again only with a fresh agreement."""
-    held = redeployment.why_not(environment, version) or redeployment.why_taken_back(environment, version)
+    held = redeployment.why_not(environment, version, commit)
+    held = held or redeployment.why_taken_back(environment, version, commit)
     return [held] if held else []
 
 
-def there_is_a_way_back(service: Service, environment: Environment, version: str) -> list[str]:
+def there_is_a_way_back(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """Every release has a plan for going back before it goes out."""
     deployment = environment.deployments.filter(version__in=spellings(version)).order_by("-deployed_at").first()
     if has_plan(environment, deployment):
@@ -65,7 +66,7 @@ def there_is_a_way_back(service: Service, environment: Environment, version: str
     ]
 
 
-def its_migrations_can_be_undone(service: Service, environment: Environment, version: str) -> list[str]:
+def its_migrations_can_be_undone(service: Service, environment: Environment, version: str, commit: str) -> list[str]:
     """What a migration destroys can be undone or compensated. A release tells its migrations when it is registered."""
     called = Deployment.objects.filter(environment__service=service, version__in=spellings(version))
     known = called.order_by("-deployed_at").first()

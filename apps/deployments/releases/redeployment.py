@@ -23,7 +23,8 @@ from apps.approvals.voters.unfilled_seats import refuse_alone
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Environment, Pin
 from apps.deployments.production.live_release import open_pin
-from apps.deployments.versions import is_same, spellings
+from apps.deployments.releases import identity
+from apps.deployments.versions import is_same
 from apps.timeline.answers import Refused
 from apps.timeline.log import record
 from apps.timeline.models import Event
@@ -80,12 +81,13 @@ def grant(question: Question, by: Any) -> None:
     )  # fmt: skip
 
 
-def why_not(environment: Environment, version: str) -> str:
+def why_not(environment: Environment, version: str, commit: str = "") -> str:
     """Say why `version` may not go out after a rollback, and what would help; empty when it may."""
     pin = open_pin(environment)
-    if pin is None or is_same(pin.deployment.version, version):
+    if pin is None or identity.is_release(pin.deployment, version, commit):
         return ""
-    asked = [question for question in _questions(pin) if _is_about(question, version)]
+    is_ambiguous = identity.is_ambiguous(environment, version, commit)
+    asked = [question for question in _questions(pin) if _covers(question, "" if is_ambiguous else version, commit)]
     if any(question.state == "granted" for question in asked):
         return ""
     held = (
@@ -96,14 +98,19 @@ def why_not(environment: Environment, version: str) -> str:
     if waiting:
         until = f"{waiting.expires_at:%Y-%m-%d %H:%M} UTC"
         return f"{held}: {waiting.requester.name} has asked, and it waits for an answer until {until}."
+    if is_ambiguous:
+        advice = (
+            f"Request approval for {commit}" if commit else "Send the commit to the gate, and request approval for it"
+        )
+        return f"{held}: {version} refers to more than one release. {advice}."
     return f"{held}: nobody has asked yet."
 
 
-def why_taken_back(environment: Environment, version: str) -> str:
+def why_taken_back(environment: Environment, version: str, commit: str = "") -> str:
     """Say which rollback took `version` back, where nothing holds the environment any more; empty for any other."""
     if open_pin(environment):
         return ""
-    gone = environment.deployments.filter(version__in=spellings(version)).exclude(taken_back_by="").first()
+    gone = identity.find_rolled_back(environment, version, commit)
     if gone is None:
         return ""
     return (
@@ -146,6 +153,11 @@ def _held(environment: Environment, version: str) -> Pin:
     pin = open_pin(environment)
     if pin is None or not Pin.objects.select_for_update(no_key=True).filter(pk=pin.pk, lifted_at=None).exists():
         raise Refused(f"No rollback holds {environment}, so nothing has to be allowed.", code="not_pinned")
+    if identity.is_ambiguous(environment, version):
+        raise Refused(
+            f"{version} refers to more than one release in {environment}. Enter the commit SHA as the version.",
+            code="ambiguous_version",
+        )
     for question in _questions(pin):
         if question.state in {"open", "granted"} and _is_about(question, version):
             words = "waits for an answer" if question.state == "open" else "is allowed already"
@@ -165,6 +177,14 @@ def _questions(pin: Pin) -> list[Question]:
 def _is_about(question: Question, version: str) -> bool:
     told = _told(question)
     return told is not None and is_same(told["version"], version)
+
+
+def _covers(question: Question, version: str, commit: str) -> bool:
+    """Return whether the approval request names this version or this commit."""
+    content = _told(question)
+    if content is None:
+        return False
+    return is_same(content["version"], version) or identity.is_sha_of(content["version"], commit)
 
 
 def _told(question: Question) -> dict[str, str] | None:

@@ -20,7 +20,7 @@ from apps.providers.views.forms import attempt
 class RedeploymentForm(forms.Form):
     """Which version, what broke, and what was done about it."""
 
-    version = forms.CharField(max_length=100)
+    version = forms.CharField(max_length=100, help_text="A tag or a commit SHA, not a branch name.")
     root_cause = forms.CharField(
         max_length=2000, widget=forms.Textarea({"rows": 3}), help_text="What made the rollback necessary."
     )

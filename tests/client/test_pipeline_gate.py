@@ -1,0 +1,120 @@
+"""The shipped CI jobs, run by a shell against a live server, before and after a rollback."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from apps.deployments import lifecycle, plans
+from apps.deployments.models import Deployment, Environment
+from apps.timeline.log import SYSTEM
+from rollback_portal.instance.places import ROOT
+from tests.accounts.factories import PersonFactory, TokenFactory
+from tests.accounts.serving import serving
+from tests.deployments.factories import EnvironmentFactory
+
+ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text())
+JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())
+GOOD, BAD, NEXT = "a" * 40, "b" * 40, "c" * 40
+GATE_OPEN, GATE_CLOSED = 0, 1
+
+
+@dataclass
+class Runner:
+    """Runs a job with the variables and the precedence rules of a CI platform."""
+
+    platform: str
+    directory: Path
+    url: str
+    token: str
+    environment: Environment
+
+    def run(self, action: str, sha: str, tag: str = "", **inputs: str) -> int:
+        """Run the `gate` or `register` job for a push to `main` or to a tag. Return its exit code."""
+        build_job = self._github_job if self.platform == "github" else self._gitlab_job
+        shell, script, variables = build_job(action, sha, tag, {"url": self.url, "token": self.token, **inputs})
+        variables["PATH"] = f"{self.directory}:{os.environ['PATH']}"
+        result = subprocess.run([shell, "-e", "-c", script], env=variables, capture_output=True, text=True)
+        assert not result.stderr
+        return result.returncode
+
+    def _github_job(self, action: str, sha: str, tag: str, inputs: dict[str, str]) -> tuple[str, str, dict[str, str]]:
+        github = {"sha": sha, "ref_name": tag or "main", "ref_type": "tag" if tag else "branch", "actor": "ada"}
+        context = {f"github.{name}": value for name, value in github.items()}
+
+        def evaluate(text: str) -> str:
+            return re.sub(r"\$\{\{ (.+?) \}\}", lambda match: context[match[1]], text)
+
+        for name, declaration in ACTION["inputs"].items():
+            context[f"inputs.{name}"] = {**inputs, "do": action}.get(name, evaluate(declaration.get("default", "")))
+        step = ACTION["runs"]["steps"][0]
+        variables = {f"GITHUB_{name.upper()}": value for name, value in github.items()}
+        variables |= {name: evaluate(value) for name, value in step["env"].items()}
+        return "bash", step["run"], {**variables, "RUNNER_TEMP": str(self.directory)}
+
+    def _gitlab_job(self, action: str, sha: str, tag: str, inputs: dict[str, str]) -> tuple[str, str, dict[str, str]]:
+        variables = {"CI_COMMIT_SHA": sha, "CI_COMMIT_REF_NAME": tag or "main", "GITLAB_USER_LOGIN": "ada"}
+        variables |= {"CI_COMMIT_TAG": tag} if tag else {"CI_COMMIT_BRANCH": "main"}
+        variables |= {f"PORTAL_{name.upper()}": value for name, value in inputs.items()}
+        base, job = JOBS[".portal"], JOBS[f".portal-{action}"]
+        # Job-level variables take precedence over those at the top of .gitlab-ci.yml.
+        for name, value in {**base.get("variables", {}), **job.get("variables", {})}.items():
+            variables[name] = re.sub(r"\$(\w+)", lambda match: variables[match[1]], value)
+        script = "\n".join([*base["before_script"], *job["script"]])
+        return "sh", script.replace("/tmp/", f"{self.directory}/"), variables
+
+
+@pytest.fixture(params=["github", "gitlab"])
+def runner(
+    request: pytest.FixtureRequest,
+    transactional_db: None,
+    settings: Any,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Iterator[Runner]:
+    settings.ALLOWED_HOSTS = ["127.0.0.1"]
+    monkeypatch.setattr(plans, "_told", [plans.Plans(exists=lambda *_: True, fitting=lambda _: ("rollback",))])
+    for name in ("python", "python3"):
+        (tmp_path / name).symlink_to(sys.executable)
+    (tmp_path / "wget").write_text('#!/bin/sh\nexec curl --fail --silent --output "$3" "$4"\n')  # wget -q -O FILE URL
+    (tmp_path / "wget").chmod(0o755)
+    environment = EnvironmentFactory()
+    admin = PersonFactory(organisation=environment.organisation, roles=["admin"])
+    token = TokenFactory(person=admin, scopes=("read", "write")).secret
+    with serving() as port:
+        yield Runner(request.param, tmp_path, f"http://127.0.0.1:{port}", token, environment)
+
+
+def roll_back_to(reference: str) -> None:
+    target = Deployment.objects.get(reference=reference)
+    lifecycle.went_live(target.environment, target, by=SYSTEM, pinned=True)
+
+
+def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:
+    assert runner.run("register", GOOD, reference="good") == 0
+    assert runner.run("register", BAD, reference="bad") == 0
+    roll_back_to("good")
+    assert [runner.run("gate", sha) for sha in (BAD, NEXT, GOOD)] == [GATE_CLOSED, GATE_CLOSED, GATE_OPEN]
+    assert set(Deployment.objects.values_list("version", "commit")) == {(GOOD, GOOD), (BAD, BAD)}
+
+
+def test_version_defaults_to_the_tag_and_inputs_override_the_defaults(runner: Runner) -> None:
+    runner.run("register", GOOD, tag="v1", reference="tag")
+    runner.run("register", GOOD, tag="v1", reference="other-commit", commit=BAD)
+    runner.run("register", NEXT, reference="named", version="nightly")
+    assert set(Deployment.objects.values_list("reference", "version", "commit")) == {
+        ("tag", "v1", GOOD),
+        ("other-commit", BAD, BAD),
+        ("named", "nightly", NEXT),
+    }
+    roll_back_to("named")
+    assert runner.run("gate", NEXT, version="nightly", commit=BAD) == GATE_CLOSED
