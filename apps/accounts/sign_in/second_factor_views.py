@@ -31,6 +31,7 @@ from apps.accounts.requests import Request
 from apps.accounts.sign_in import second_factors, told_sign_ins
 from apps.accounts.sign_in.admission import WISHED
 from apps.accounts.sign_in.allauth_adapter import next_of
+from apps.accounts.sign_in.single_sign_on_views import complete_login_stage
 from apps.timeline.answers import Missing
 
 PROFILE = "accounts:profile"
@@ -55,7 +56,7 @@ def authenticate(request: HttpRequest) -> HttpResponse:
         tried = asked(user=stage.login.user, data=second_factors.readable(request.POST, AuthenticationResponse))
         if tried.is_valid():
             tried.save()
-            return stage.exit()
+            return complete_login_stage(request, stage)
         told_sign_ins.keep_failure(request, stage.login.user.email, told_sign_ins.WRONG_FACTOR)
     code = tried if isinstance(tried, AuthenticateForm) else AuthenticateForm(user=stage.login.user)
     code.fields["code"].widget.attrs.pop("placeholder", None)

@@ -77,6 +77,7 @@ class Conversation(OpenIDConnectOAuth2Adapter):
     def __init__(self, request: HttpRequest, provider_id: str = PROVIDER) -> None:
         super().__init__(request, provider_id)
         self.begun: dict[str, Any] = {}
+        self.uid = ""
         self.asked_at: float | None = None
         self.session = ""  # the service's own name for this sign-in, where it gives one
 
@@ -105,6 +106,7 @@ class Conversation(OpenIDConnectOAuth2Adapter):
             )
         except id_tokens.NotBelieved as reason:
             raise OAuth2Error(str(reason)) from None
+        self.uid = name_of(claims)
         self.asked_at, self.session = said.asked_at(claims), str(claims.get("sid") or "")
         return self.get_provider().sociallogin_from_response(request, {"id_token": self._completed(claims, token)})
 

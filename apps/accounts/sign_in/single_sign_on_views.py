@@ -6,6 +6,9 @@ import secrets
 import time
 from typing import Any
 
+from allauth.account.adapter import get_adapter as get_account_adapter
+from allauth.account.internal.stagekit import stash_login, unstash_login
+from allauth.account.stages import LoginStage
 from allauth.decorators import rate_limit
 from allauth.socialaccount.adapter import get_adapter
 from allauth.socialaccount.providers.base.constants import AuthProcess
@@ -24,6 +27,8 @@ from apps.accounts import reauthentication
 from apps.accounts.sign_in import service_logout, single_sign_on
 from apps.accounts.sign_in.allauth_adapter import next_of
 from apps.accounts.sign_in.id_tokens import NotBelieved
+
+LOGIN_STATE_KEY = "provider_login"
 
 
 @login_not_required
@@ -62,10 +67,39 @@ def come_back(request: HttpRequest) -> HttpResponse:
         return single_sign_on.refused(request, "The answer comes from another service.")
     conversation = single_sign_on.Conversation(request)
     answer = Return.adapter_view(conversation)(request)
-    if request.user.is_authenticated and answer.status_code == 302:
-        request.session[service_logout.SESSION] = conversation.session
-        _keep_proof(request, conversation.asked_at)
+    if answer.status_code != 302 or not conversation.uid:
+        return answer
+    provider_login = service_logout.describe_login(conversation)
+    if request.user.is_authenticated:
+        _bind_session(request, provider_login)
+    elif pending_login := unstash_login(request, peek=True):
+        pending_login.state[LOGIN_STATE_KEY] = provider_login
+        stash_login(request, pending_login)
     return answer
+
+
+def complete_login_stage(request: HttpRequest, stage: LoginStage) -> HttpResponse:
+    """Finish a login after its second factor, unless the identity provider has logged the user out in the meantime."""
+    provider_login = stage.login.state.get(LOGIN_STATE_KEY)
+    if provider_login is None:
+        return stage.exit()
+    if not service_logout.is_logged_out(provider_login):
+        response = stage.exit()
+        if not request.user.is_authenticated:
+            return response
+        _bind_session(request, provider_login)
+        # Save, then check again: a logout that arrived since the first check could not find this session.
+        request.session.save()
+        if not service_logout.is_logged_out(provider_login):
+            return response
+        get_account_adapter(request).logout(request)
+    messages.error(request, "You were signed out at your identity provider. Sign in again.")
+    return stage.abort()
+
+
+def _bind_session(request: HttpRequest, provider_login: service_logout.ProviderLogin) -> None:
+    request.session[service_logout.SESSION] = provider_login["sid"]
+    _keep_proof(request, provider_login["auth_time"])
 
 
 @csrf_exempt  # the service itself sends this, and signs it

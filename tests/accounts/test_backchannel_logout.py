@@ -1,0 +1,93 @@
+"""OpenID Connect back-channel logout for users with two-factor authentication."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+
+import pytest
+import time_machine
+from django.test import Client
+
+from apps.accounts.models import Person
+from apps.accounts.reauthentication import ASKED_BY_SERVICE
+from apps.accounts.sign_in import service_logout
+from tests.accounts.conftest import sign_in
+from tests.accounts.factories import PASSWORD
+from tests.accounts.signing_on import enter
+from tests.accounts.test_second_factors import LOGIN, SECOND, code_of, set_up_app
+from tests.accounts.test_sign_in_services import SIGN_OUT, logout_token
+from tests.oidc.provider import Provider
+
+
+@pytest.fixture(params=["totp", "recovery_code"])
+def code(request: pytest.FixtureRequest, rae: Person) -> Iterator[str]:
+    """Enable two-factor authentication and yield a valid code."""
+    secret, recovery_codes = set_up_app(sign_in(rae))
+    with time_machine.travel(time.time() + 60, tick=True):  # the TOTP code used for the setup cannot be reused
+        yield code_of(secret) if request.param == "totp" else recovery_codes[0]
+
+
+def start_login(service: Provider, **claims: object) -> Client:
+    """Return a browser that has returned from the identity provider and still needs its second factor."""
+    browser = Client()
+    service.spoil = lambda token: token.update(sid="laptop", **claims)
+    assert enter(browser)["Location"] == SECOND
+    return browser
+
+
+def send_logout(service: Provider, **claims: str) -> None:
+    assert Client().post(SIGN_OUT, {"logout_token": logout_token(service, **claims)}).status_code == 200
+
+
+def is_signed_in(browser: Client) -> bool:
+    return browser.get("/profile/").status_code == 200
+
+
+def test_logout_ends_only_the_session_it_names(service: Provider, code: str) -> None:
+    auth_time = int(time.time()) - 120
+    browser = start_login(service, auth_time=auth_time)
+    browser.post(SECOND, {"code": code})
+    send_logout(service, sid="phone")
+    assert is_signed_in(browser)
+    assert browser.session[ASKED_BY_SERVICE]["at"] == auth_time
+    send_logout(service, sid="laptop")
+    assert not is_signed_in(browser)
+
+
+@pytest.mark.parametrize(("claims", "signed_in"), [({"sid": "laptop"}, False), ({}, False), ({"sid": "phone"}, True)])
+def test_logout_while_the_second_factor_is_pending(
+    service: Provider, code: str, claims: dict[str, str], signed_in: bool
+) -> None:
+    browser = start_login(service)
+    send_logout(service, **claims)
+    browser.post(SECOND, {"code": code})
+    assert is_signed_in(browser) is signed_in
+
+
+def test_earlier_logout_does_not_block_a_new_login(service: Provider, code: str) -> None:
+    start_login(service)
+    send_logout(service)
+    send_logout(service, sid="laptop")
+    browser = start_login(service)
+    browser.post(SECOND, {"code": code})
+    assert is_signed_in(browser)
+
+
+def test_password_login_does_not_inherit_an_abandoned_sso_login(rae: Person, service: Provider, code: str) -> None:
+    browser = start_login(service)
+    browser.post("/accounts/logout/")
+    browser.post(LOGIN, {"login": rae.email, "password": PASSWORD})
+    browser.post(SECOND, {"code": code})
+    send_logout(service, sid="laptop")
+    assert is_signed_in(browser)
+
+
+def test_logout_ends_an_sso_session_that_an_older_version_stored_without_sid(service: Provider, code: str) -> None:
+    browser = start_login(service)
+    browser.post(SECOND, {"code": code})
+    session = browser.session
+    session.pop(service_logout.SESSION, None)
+    session.save()
+    send_logout(service, sid="laptop")
+    assert not is_signed_in(browser)
