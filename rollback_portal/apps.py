@@ -13,15 +13,17 @@ class PortalConfig(AppConfig):
     def ready(self) -> None:
         """Load Celery once the settings stand, and say from whom files are taken and what workers do besides."""
         from apps.accounts.known_senders import is_known
+        from apps.providers.views.webhooks import get_request_limit
         from apps.rollbacks.engine import worker
         from rollback_portal import (
             celery,  # noqa: F401  (loading it is the point)
             clock_jumps,
             retention,
         )
-        from rollback_portal.request_body import may_send_files
+        from rollback_portal.request_body import may_send_files, register_limit
 
         may_send_files(is_known)
+        register_limit(get_request_limit)
         retention.days_kept()  # a wrong KEEP_DAYS is told now, and not by a worker in the night
         worker.every(3600, "what has served its time", retention.throw_away)
         worker.every(3, "the clock", clock_jumps.Clock().look)

@@ -1,4 +1,4 @@
-"""Keeps of a request's body only what may be taken: 1 MB, and files as well from whoever is signed in.
+"""Keeps of a request's body only what may be taken: 1 MB, more for signed-in users' files and for some webhooks.
 
 Django stores a whole body before any view, sign-in or limit is asked, so a stranger could fill the disk with one
 request. What is too much is read and dropped here, so that whoever sends it still hears the refusal (413).
@@ -20,11 +20,17 @@ from django.http import HttpRequest
 TOO_LARGE = "portal.too_large"  # in the scope of a request whose body was not kept whole
 Message = dict[str, Any]
 _known_by: list[Callable[[HttpRequest], bool]] = []
+_limit_resolvers: list[Callable[[HttpRequest], int | None]] = []
 
 
 def may_send_files(knows: Callable[[HttpRequest], bool]) -> None:
     """Take files from whomever `knows` knows. Called once, when the models are there."""
     _known_by.append(knows)
+
+
+def register_limit(resolver: Callable[[HttpRequest], int | None]) -> None:
+    """Register a function that returns a larger limit in bytes for some requests, and None for all others."""
+    _limit_resolvers.append(resolver)
 
 
 class TooLarge(RequestDataTooBig):
@@ -74,8 +80,7 @@ class Body:
             return message
         if not self.asked:
             self.asked = True
-            if _has_files(self.scope) and await sync_to_async(_ask, thread_sensitive=False)(self.scope):
-                self.limit = settings.LARGEST_UPLOAD
+            self.limit = await sync_to_async(_resolve_limit, thread_sensitive=False)(self.scope) or self.limit
         if self.arrived <= self.limit:
             return message
         self.scope[TOO_LARGE] = self.limit
@@ -86,9 +91,11 @@ def _has_files(scope: Message) -> bool:
     return any(name == b"content-type" and value.startswith(b"multipart/form-data") for name, value in scope["headers"])
 
 
-def _ask(scope: Message) -> bool:
+def _resolve_limit(scope: Message) -> int | None:
     request = ASGIRequest(scope, BytesIO())
     try:
-        return any(knows(request) for knows in _known_by)
+        if _has_files(scope) and any(knows(request) for knows in _known_by):
+            return int(settings.LARGEST_UPLOAD)
+        return next(filter(None, (resolver(request) for resolver in _limit_resolvers)), None)
     finally:
         connections.close_all()

@@ -6,7 +6,8 @@ Alerts are judged by when they happened. Providers promise no order, so an end c
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
@@ -14,69 +15,150 @@ from django.db import connection as database
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 
+from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.alarms import hold, raise_alarm
 from apps.detection.alert_rules import fitting
 from apps.detection.models import Alert, AlertRule
+from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import alerts, registry
 from apps.providers.models import Connection
+from apps.timeline.event_kinds import Kind
 from apps.timeline.log import SYSTEM, record
+
+INSERT_BATCH_SIZE = 2000
+# bulk_update() builds a CASE branch for each row, which is too slow for thousands.
+UPDATE_TIMESTAMPS = """
+UPDATE detection_alert AS alert SET began_at = changed.began_at, ended_at = changed.ended_at
+FROM unnest(%s::uuid[], %s::timestamptz[], %s::timestamptz[]) AS changed (id, began_at, ended_at)
+WHERE alert.id = changed.id
+"""
 
 
 def hear(sender: Any, *, connection: Connection, told: Mapping[str, Any], **_: Any) -> None:
-    """Take what a signed delivery says is wrong, or no longer, in the transaction that takes the delivery."""
+    """Apply the alerts of a signed delivery, in the transaction that takes it.
+
+    A delivery can hold thousands of alerts. They are read and written in bulk, and each incident gets one timeline
+    entry for those that began, one for those that ended, and one for each reason why some were late.
+    """
     hook = registry.provider(connection.provider).hook
-    heard = hook.alerts(told) if hook else ()
-    if not heard or not _rules(connection).exists():
+    incoming = {alert.key: alert for alert in hook.alerts(told)} if hook else {}
+    rules = list(_rules(connection).select_related("environment__service")) if incoming else []
+    if not rules:
         return
+    firing = [
+        (alert, rule)
+        for alert in incoming.values()
+        if alert.fires and (rule := fitting(rules, connection.pk, alert.labels))
+    ]
     _hold(connection)
-    for alert in heard:
-        if alert.fires:
-            _begin(connection, alert)
+    # A fixed lock order keeps deliveries of different connections from deadlocking.
+    for environment in sorted({rule.environment for _, rule in firing}, key=lambda environment: environment.pk):
+        hold(environment)
+    batch = _Batch(connection, incoming.keys())
+    for alert, rule in firing:
+        batch.add_firing(alert, rule)
+    for alert in incoming.values():
+        if not alert.fires:
+            batch.add_resolved(alert)
+    batch.save()
+
+
+class _Batch:
+    """Collects the changes of one delivery and saves them together. Each alert key may be added once."""
+
+    def __init__(self, connection: Connection, keys: Iterable[str]) -> None:
+        self.connection = connection
+        rows = Alert.objects.filter(connection=connection, key__in=list(keys)).defer("labels")
+        newest_rows = rows.order_by("key", "-told_at").distinct("key").prefetch_related("incident")
+        self.stored = {row.key: row for row in newest_rows}
+        self.new_rows: list[Alert] = []
+        self.changed_rows: list[Alert] = []
+        self.started: dict[Environment, list[tuple[alerts.Alert, AlertRule]]] = defaultdict(list)
+        self.ended: dict[Incident | None, list[Alert]] = defaultdict(list)
+        self.late: dict[tuple[Incident | None, str], list[alerts.Alert]] = defaultdict(list)
+
+    def add_firing(self, alert: alerts.Alert, rule: AlertRule) -> None:
+        """Queue the alert to declare or join an incident, unless it is a repeat or late."""
+        row = self.stored.get(alert.key)
+        if row and row.ended_at is None and row.incident and row.incident.state != IncidentState.RESOLVED:
+            self._advance(row, "began_at", alert.at)
+        elif row and (reason := _why_late(row, alert.at)):
+            self.late[row.incident, reason].append(alert)
         else:
-            _end(connection, alert)
+            if row and row.ended_at is None:  # its incident was resolved, and it has fired again since
+                self._advance(row, "ended_at", timezone.now())
+            self.started[rule.environment].append((alert, rule))
 
+    def add_resolved(self, alert: alerts.Alert) -> None:
+        """Queue the end of the alert. Its incident stays open until a person resolves it."""
+        row, ended_at = self.stored.get(alert.key), alert.at or timezone.now()
+        if row is None:
+            self.new_rows.append(self._build_row(alert, ended_at=ended_at))
+        elif row.ended_at:
+            self._advance(row, "ended_at", ended_at)
+        elif row.began_at is None or row.began_at <= ended_at:  # otherwise it has fired again since
+            self._advance(row, "ended_at", ended_at)
+            self.ended[row.incident].append(row)
 
-def _begin(connection: Connection, alert: alerts.Alert) -> None:
-    """Declare an incident, or join the one that is open. The same alert told again changes nothing."""
-    rule = fitting(_rules(connection).select_related("environment__service"), connection.pk, alert.labels)
-    if rule is None:
-        return
-    hold(rule.environment)
-    known = _newest(connection, alert)
-    if known and known.ended_at is None and known.incident and known.incident.state != IncidentState.RESOLVED:
-        _keep_later(known, "began_at", alert.at)
-        return
-    if known and (because := _why_late(known, alert.at)):
-        record(
-            events.ALERT_LATE, known, by=SYSTEM, incident=known.incident, source=connection.name, title=alert.title,
-            because=because,
-        )  # fmt: skip
-        return
-    if known and known.ended_at is None:  # somebody resolved its incident, and it has begun again since
-        _keep_later(known, "ended_at", timezone.now())
-    told = f"{connection.name}: {alert.title}"
-    incident = raise_alarm(
-        rule.environment, title=alert.title, told=told, severity=rule.severity, began_at=alert.began_at,
-        externally_visible=rule.externally_visible,
-    )  # fmt: skip
-    kept = _keep(connection, alert, rule=rule, incident=incident, began_at=alert.at)
-    record(
-        events.ALERT_BEGAN, kept, by=SYSTEM, incident=incident, source=connection.name, title=alert.title, url=alert.url
-    )
+    def save(self) -> None:
+        """Declare or join incidents, write the alerts and record the timeline entries."""
+        self._save_timestamps()  # first, because only one row per key may be open
+        for environment, started in self.started.items():
+            self._raise_alarm(environment, started)
+        Alert.objects.bulk_create(self.new_rows, batch_size=INSERT_BATCH_SIZE)
+        for (_, reason), late in self.late.items():
+            self._record(events.ALERT_LATE, self.stored[late[0].key], late[0].title, len(late), because=reason)
+        for rows in self.ended.values():
+            self._record(events.ALERT_ENDED, rows[0], rows[0].title, len(rows))
 
+    def _raise_alarm(self, environment: Environment, started: list[tuple[alerts.Alert, AlertRule]]) -> None:
+        """Raise one alarm for all new alerts of an environment. The most severe, then the oldest, describes it."""
+        now = timezone.now()
+        started.sort(key=lambda pair: (pair[1].severity, not pair[1].externally_visible, pair[0].began_at or now))
+        worst_alert, worst_rule = started[0]
+        incident = raise_alarm(
+            environment,
+            title=worst_alert.title,
+            told=f"{self.connection.name}: {worst_alert.title}",
+            severity=worst_rule.severity,
+            began_at=worst_alert.began_at,
+            externally_visible=worst_rule.externally_visible,
+        )
+        rows = [self._build_row(alert, rule=rule, incident=incident, began_at=alert.at) for alert, rule in started]
+        self.new_rows += rows
+        self._record(events.ALERT_BEGAN, rows[0], worst_alert.title, len(rows), url=worst_alert.url)
 
-def _end(connection: Connection, alert: alerts.Alert) -> None:
-    """Note on the timeline that it is over. The incident stays open: a person says when all is well."""
-    known, over = _newest(connection, alert), alert.at or timezone.now()
-    if known is None:
-        _keep(connection, alert, ended_at=over)
-    elif known.ended_at:
-        _keep_later(known, "ended_at", over)
-    elif known.began_at is None or known.began_at <= over:  # else it has begun again since
-        _keep_later(known, "ended_at", over)
-        record(events.ALERT_ENDED, known, by=SYSTEM, incident=known.incident, source=connection.name, title=known.title)
+    def _record(self, kind: Kind, row: Alert, title: str, count: int, **details: Any) -> None:
+        if count > 1:
+            title = f"{title} (and {count - 1:,} more)"
+        source = self.connection.name
+        record(kind, row, by=SYSTEM, incident=row.incident, source=source, title=title, count=count, **details)
+
+    def _build_row(self, alert: alerts.Alert, **fields: Any) -> Alert:
+        return Alert(
+            organisation_id=self.connection.organisation_id,
+            connection=self.connection,
+            key=alert.key,
+            title=alert.title,
+            labels=dict(alert.labels),
+            url=alert.url,
+            **fields,
+        )
+
+    def _advance(self, row: Alert, field: str, timestamp: datetime | None) -> None:
+        """Move a timestamp forward, never back."""
+        current = getattr(row, field)
+        if timestamp and (current is None or current < timestamp):
+            setattr(row, field, timestamp)
+            self.changed_rows.append(row)
+
+    def _save_timestamps(self) -> None:
+        if self.changed_rows:
+            columns = [[getattr(row, name) for row in self.changed_rows] for name in ("pk", "began_at", "ended_at")]
+            with database.cursor() as cursor:
+                cursor.execute(UPDATE_TIMESTAMPS, columns)
 
 
 def _why_late(known: Alert, at: datetime | None) -> str:
@@ -101,23 +183,3 @@ def _hold(connection: Connection) -> None:
     """Hear one delivery of a connection at a time: beginning and end may come in the same moment."""
     with database.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"alerts:{connection.pk}"])
-
-
-def _newest(connection: Connection, alert: alerts.Alert) -> Alert | None:
-    rows = Alert.objects.select_related("incident").filter(connection=connection, key=alert.key)
-    return rows.order_by("told_at").last()
-
-
-def _keep(connection: Connection, alert: alerts.Alert, **known: Any) -> Alert:
-    return Alert.objects.create(
-        organisation_id=connection.organisation_id, connection=connection, key=alert.key, title=alert.title,
-        labels=dict(alert.labels), url=alert.url, **known,
-    )  # fmt: skip
-
-
-def _keep_later(alert: Alert, name: str, at: datetime | None) -> None:
-    """Write the later of two times that were told."""
-    before = getattr(alert, name)
-    if at and (before is None or before < at):
-        setattr(alert, name, at)
-        alert.save(update_fields=[name])

@@ -13,6 +13,10 @@ from typing import Any
 
 from apps.providers.alerts import Alert, alert
 
+# Both send a whole group in one request and do not retry after a 4xx, so a low limit would drop the largest outages.
+MAX_BODY_BYTES = 32 * 1_048_576
+MAX_JSON_NODES = 1_000_000  # keys and values; an alert with 11 labels and 3 annotations has about 45
+
 
 def group_of(told: Mapping[str, Any]) -> str | None:
     """Return the same text for every telling of the same news; None where it is told in another shape."""

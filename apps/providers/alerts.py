@@ -65,7 +65,10 @@ def plain(told: Any, longest: int = LONGEST_LABEL) -> str:
     """Return a text or number as one line of text; nothing for anything else."""
     if isinstance(told, bool) or not isinstance(told, str | int | float):
         return ""
-    return " ".join("".join(each if each.isprintable() else " " for each in str(told)).split())[:longest]
+    text = str(told)
+    if not text.isprintable():
+        text = "".join(character if character.isprintable() else " " for character in text)
+    return " ".join(text.split())[:longest]
 
 
 def _moment(told: Any) -> datetime | None:

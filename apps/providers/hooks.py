@@ -13,7 +13,7 @@ import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, ClassVar
 from urllib.parse import unquote_plus
 
 from apps.providers.alerts import Alert
@@ -45,6 +45,10 @@ class Hook:
     prefix: str = ""  # stands before the hex
     event_header: str = ""
     secret: str = WEBHOOK_SECRET.name
+
+    # Limits for senders whose deliveries exceed those of the REST API, which apply otherwise.
+    max_body_bytes: ClassVar[int | None] = None
+    max_json_nodes: ClassVar[int | None] = None
 
     def at(self, address: str) -> Hook:
         """Return the hook as it is at the address where a delivery arrives; some senders sign that too."""

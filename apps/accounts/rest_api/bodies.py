@@ -111,9 +111,10 @@ def read_json(raw: bytes) -> Any:
     return value
 
 
-def is_overgrown(value: Any) -> bool:
+def is_overgrown(value: Any, max_nodes: int | None = None) -> bool:
     """Say whether a value is nested more deeply, or has more parts, than anybody means."""
-    return any(depth > DEEPEST or count > MOST_NODES for count, (_, depth, _) in enumerate(_walk(value)))
+    limit = max_nodes or MOST_NODES
+    return any(depth > DEEPEST or count > limit for count, (_, depth, _) in enumerate(_walk(value)))
 
 
 def _why(problem: Exception) -> str:

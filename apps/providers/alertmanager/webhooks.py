@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.providers.alert_groups import alerts_of, group_of
+from apps.providers.alert_groups import MAX_BODY_BYTES, MAX_JSON_NODES, alerts_of, group_of
 from apps.providers.alerts import Alert
 from apps.providers.hooks import SharedSecretHook
 
@@ -14,6 +14,9 @@ from apps.providers.hooks import SharedSecretHook
 @dataclass(frozen=True)
 class AlertmanagerHook(SharedSecretHook):
     """Notifications with a bearer token. One that is repeated tells no news."""
+
+    max_body_bytes = MAX_BODY_BYTES
+    max_json_nodes = MAX_JSON_NODES
 
     def identity_of(self, headers: Mapping[str, str], told: Mapping[str, Any]) -> Any:
         """Return what the notification says of its alerts; who sends it has shown the secret."""

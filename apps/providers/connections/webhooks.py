@@ -90,6 +90,16 @@ def receive_over_line(connection: Connection, body: bytes) -> Taken:
     return _take(connection, hook, {}, body, _read(hook, {}, body))
 
 
+def get_body_limit(slug: str) -> int:
+    """Return the size in bytes of the largest delivery that the provider may send."""
+    return (_hook_of(slug) or NOBODYS).max_body_bytes or settings.DATA_UPLOAD_MAX_MEMORY_SIZE
+
+
+def connection_exists(slug: str, source: str) -> bool:
+    """Return whether a webhook URL belongs to a connection."""
+    return _connection(slug, source) is not None
+
+
 def _count(connection: Connection) -> None:
     """Count one delivery of this minute, in Postgres; one connection that floods us holds up no other."""
     now = time.time()
@@ -185,7 +195,7 @@ def _read(hook: Hook, headers: Mapping[str, str], body: bytes) -> dict[str, Any]
         told = hook.read(headers, body)
     except (ValueError, RecursionError):
         raise Unreadable from None
-    if not isinstance(told, dict) or rest_api.is_overgrown(told):
+    if not isinstance(told, dict) or rest_api.is_overgrown(told, hook.max_json_nodes):
         raise Unreadable
     return told
 

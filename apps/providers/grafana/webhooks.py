@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from apps.providers.alert_groups import alerts_of, group_of
+from apps.providers.alert_groups import MAX_BODY_BYTES, MAX_JSON_NODES, alerts_of, group_of
 from apps.providers.alerts import Alert
 from apps.providers.hooks import SharedSecretHook, StampedHook
 
@@ -28,6 +28,9 @@ class GrafanaHook(StampedHook):
     identity: tuple[str, ...] = ()
     event: tuple[str, ...] = ("status",)
     stamp_header: str = STAMP
+
+    max_body_bytes = MAX_BODY_BYTES
+    max_json_nodes = MAX_JSON_NODES
 
     def accepts(self, headers: Mapping[str, str], body: bytes, secret: str, now: float) -> bool:
         """Say whether these bytes come from whoever knows the secret; a time that is there must be signed and now.

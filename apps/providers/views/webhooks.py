@@ -4,17 +4,34 @@ from __future__ import annotations
 
 import json
 
-from django.conf import settings
 from django.contrib.auth.decorators import login_not_required
+from django.db import DatabaseError
 from django.http import HttpRequest, HttpResponse
+from django.urls import Resolver404, resolve
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
 from apps.accounts import rest_api
+from apps.accounts.middleware import lost_race
 from apps.accounts.rest_api import problem
 from apps.providers.connections import webhooks
 
-LONGEST_BODY: int = settings.DATA_UPLOAD_MAX_MEMORY_SIZE  # bytes
+RETRY_AFTER_SECONDS = 5
+
+
+def get_request_limit(request: HttpRequest) -> int | None:
+    """Return how many bytes to buffer for a request to a connection's webhook URL, or None for any other request.
+
+    A signature covers the body, so it cannot be verified any earlier.
+    """
+    try:
+        match = resolve(request.path_info)
+    except Resolver404:
+        return None
+    if match.func is not receive_hook:
+        return None
+    provider, source = match.kwargs["provider"], match.kwargs["source"]
+    return webhooks.get_body_limit(provider) if webhooks.connection_exists(provider, source) else None
 
 
 @login_not_required
@@ -22,9 +39,12 @@ LONGEST_BODY: int = settings.DATA_UPLOAD_MAX_MEMORY_SIZE  # bytes
 @require_POST
 def receive_hook(request: HttpRequest, provider: str, source: str) -> HttpResponse:
     """Take one delivery. A second time it is answered the same way and does nothing."""
-    body = request.read(LONGEST_BODY + 1)
-    if len(body) > LONGEST_BODY:
-        return problem(413, "too_large", f"A delivery has at most {LONGEST_BODY} bytes.")
+    limit = webhooks.get_body_limit(provider)
+    body = request.read(limit + 1)
+    # The body for an unknown source is truncated earlier. Content-Length gives it the same response as a known one.
+    content_length = request.headers.get("Content-Length", "")
+    if len(body) > limit or (content_length.isdecimal() and int(content_length) > limit):
+        return problem(413, "too_large", f"A delivery has at most {limit} bytes.")
     if request.headers.get("Content-Encoding", "identity").lower() != "identity":
         return problem(415, "encoded", "Send the body as it is, without Content-Encoding.")
     try:
@@ -32,10 +52,21 @@ def receive_hook(request: HttpRequest, provider: str, source: str) -> HttpRespon
     except webhooks.Unsigned:
         return problem(401, "unauthenticated", "There is no valid signature for this address.")
     except rest_api.TooOften as flood:
-        answer = rest_api.problem_of(flood)
-        answer.status_code = 503  # Alertmanager takes any 4xx for the last word and tells its alerts no more
-        return answer
+        return _retry_later(flood.code, flood.message, flood.extra["retry_after"])
+    except DatabaseError as error:
+        if lost_race(error) is None:
+            raise
+        return _retry_later("busy", "The delivery conflicted with another change. Send it again.", RETRY_AFTER_SECONDS)
     except webhooks.Unreadable:
-        return problem(422, "invalid", "The body is not an object. Its bytes were kept; nothing was done.")
+        return problem(
+            422, "invalid", "The body is not an object, or it has too many values. It was stored but not processed."
+        )
     reply = json.dumps({"taken": taken.new}) if taken.reply is None else taken.reply
     return HttpResponse(reply, content_type="application/json" if reply else "text/plain")
+
+
+def _retry_later(code: str, detail: str, seconds: int) -> HttpResponse:
+    """Return a 503, because Alertmanager does not retry after a 4xx."""
+    response = problem(503, code, detail, retry_after=seconds)
+    response["Retry-After"] = str(seconds)
+    return response

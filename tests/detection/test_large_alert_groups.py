@@ -1,0 +1,144 @@
+"""Alert groups of a large outage: accepted at every layer, processed in bulk, one timeline entry per notification."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from http.client import HTTPConnection
+from typing import Any
+from uuid import uuid4
+
+import pytest
+from django.db import connection, connections
+from django.http import HttpResponse
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from apps.detection.models import Alert
+from apps.incidents import lifecycle
+from apps.incidents.models import Incident
+from apps.providers.models import Connection
+from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
+from tests.accounts.serving import serving
+from tests.deployments.factories import EnvironmentFactory
+from tests.detection.test_alerts import SECRET, environment, rule, source
+from tests.providers.factories import ConnectionFactory
+from tests.providers.test_hooks import post
+
+__all__ = ["environment", "source"]
+AUTHORIZATION = {"Authorization": f"Bearer {SECRET}"}
+MAX_QUERIES = 60
+MEGABYTE = 1_048_576
+
+
+def make_alerts(count: int, status: str = "firing", start: int = 0, **labels: str) -> list[dict[str, Any]]:
+    """Return alerts with 11 labels and 3 annotations each."""
+    common_labels = {f"label_{number}": "kube-state-metrics" for number in range(9)}
+    return [
+        {
+            "fingerprint": f"{number:016x}",
+            "status": status,
+            "startsAt": "2026-08-18T03:00:00Z",
+            "endsAt": timezone.now().isoformat() if status == "resolved" else "0001-01-01T00:00:00Z",
+            "generatorURL": "https://prometheus.example/graph?g0.expr=" + "x" * 150,
+            "labels": {**common_labels, "severity": "critical", "pod": f"checkout-{number}", **labels},
+            "annotations": {
+                "summary": "Pod is crash looping",
+                "description": f"Container app of shop/checkout-{number} keeps restarting (CrashLoopBackOff).",
+                "runbook_url": "https://runbooks.example/kubernetes/crash-loop",
+            },
+        }
+        for number in range(start, start + count)
+    ]
+
+
+def encode(alerts: list[dict[str, Any]]) -> bytes:
+    return json.dumps({"groupKey": "{}:{}", "status": alerts[0]["status"], "alerts": alerts}).encode()
+
+
+def send(source: Connection, alerts: list[dict[str, Any]]) -> HttpResponse:
+    return post(f"/hooks/{source.provider}/{source.pk}", encode(alerts), AUTHORIZATION)
+
+
+def notify(source: Connection, alerts: list[dict[str, Any]]) -> Counter[str]:
+    """Send a notification, check its query count, and return the kinds of the timeline entries that it added."""
+    timeline = Event.objects.exclude(incident_id=None).values_list("kind", flat=True)
+    before = Counter(timeline.all())
+    with CaptureQueriesContext(connection) as queries:
+        assert send(source, alerts).status_code == 200
+    assert len(queries) <= MAX_QUERIES
+    return Counter(timeline.all()) - before
+
+
+def test_lifecycle_of_a_group_of_5000_alerts(source: Connection) -> None:
+    assert notify(source, make_alerts(5000)) == {"incident.declared": 1, "alarm.raised": 1, "alert.told": 1}
+    assert Incident.objects.get().alerts.count() == 5000
+    assert Event.objects.get(kind="alert.told").details["count"] == 5000
+    assert notify(source, make_alerts(5000)) == {}
+    assert notify(source, make_alerts(5100)) == {"alert.told": 1}
+    assert notify(source, make_alerts(5200, "resolved")) == {"alert.ended": 1}
+    assert not Alert.objects.filter(ended_at=None).exists()
+
+
+def test_late_alerts_add_one_entry(source: Connection) -> None:
+    notify(source, make_alerts(100))
+    commander = PersonFactory(organisation=source.organisation, roles=["incident-commander"])
+    lifecycle.resolve(Incident.objects.get(), by=commander)
+    assert notify(source, make_alerts(99)) == {"alert.late": 1}
+    restarted = [{**alert, "startsAt": timezone.now().isoformat()} for alert in make_alerts(100)]
+    assert notify(source, restarted) == {"incident.declared": 1, "alarm.raised": 1, "alert.told": 1}
+
+
+def test_each_environment_gets_one_incident_at_its_highest_severity(environment: Any, source: Connection) -> None:
+    other = EnvironmentFactory(service=environment.service, name="europe")
+    rule(environment, source, "P0", team="payments")
+    rule(other, source, "P2", severity="critical", region="eu")
+    alerts = make_alerts(3) + make_alerts(3, start=3, team="payments") + make_alerts(3, start=6, region="eu")
+    assert send(source, alerts + alerts[:1]).status_code == 200
+    incidents = {
+        (incident.environment, incident.severity, incident.alerts.count()) for incident in Incident.objects.all()
+    }
+    assert incidents == {(environment, "P0", 6), (other, "P2", 3)}
+    assert Event.objects.filter(kind="alarm.raised").count() == 2
+
+
+@pytest.mark.parametrize("provider", ["alertmanager", "grafana"])
+def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None, provider: str) -> None:
+    production = EnvironmentFactory()
+    sender = ConnectionFactory(
+        organisation=production.organisation, provider=provider, settings={}, credentials={"webhook_secret": SECRET}
+    )
+    rule(production, sender)
+
+    def status_of(source_id: object, body: bytes, headers: dict[str, str]) -> int:
+        client = HTTPConnection("127.0.0.1", port, timeout=120)
+        try:
+            client.request("POST", f"/hooks/{provider}/{source_id}", body, {"Host": "testserver", **headers})
+            return client.getresponse().status
+        finally:
+            client.close()
+
+    group, oversized = encode(make_alerts(5000)), b" " * (32 * MEGABYTE + 1)
+    with serving() as port:
+        assert status_of(sender.pk, group, AUTHORIZATION) == 200
+        # The response must not reveal whether a connection exists.
+        assert [status_of(source_id, group, {}) for source_id in (sender.pk, uuid4())] == [401, 401]
+        assert [status_of(source_id, oversized, {}) for source_id in (sender.pk, uuid4())] == [413, 413]
+    assert Incident.objects.get().alerts.count() == 5000
+
+
+def test_lock_timeout_is_a_retryable_503(transactional_db: None, source: Connection) -> None:
+    rival = connections.create_connection("default")
+    lock = [f"alerts:{source.pk}"]
+    with rival.cursor() as cursor:
+        cursor.execute("SELECT pg_advisory_lock(hashtextextended(%s, 0))", lock)
+        try:
+            response = send(source, make_alerts(1))
+        finally:
+            cursor.execute("SELECT pg_advisory_unlock(hashtextextended(%s, 0))", lock)
+    rival.close()
+    assert (response.status_code, response["Content-Type"]) == (503, "application/problem+json")
+    assert int(response["Retry-After"]) > 0
+    assert send(source, make_alerts(1)).json() == {"taken": True}
+    assert Incident.objects.count() == 1
