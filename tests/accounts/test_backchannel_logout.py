@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 import time_machine
 from django.test import Client
+from playwright.sync_api import expect
 
 from apps.accounts.models import Person
 from apps.accounts.reauthentication import ASKED_BY_SERVICE
 from apps.accounts.sign_in import service_logout
+from tests.accounts.browsing import browsing, site, type_password
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
-from tests.accounts.signing_on import enter
+from tests.accounts.signing_on import RETURN, enter
 from tests.accounts.test_second_factors import LOGIN, SECOND, code_of, set_up_app
 from tests.accounts.test_sign_in_services import SIGN_OUT, logout_token
 from tests.oidc.provider import Provider
@@ -91,3 +95,31 @@ def test_logout_ends_an_sso_session_that_an_older_version_stored_without_sid(ser
     session.save()
     send_logout(service, sid="laptop")
     assert not is_signed_in(browser)
+
+
+@pytest.mark.django_db(transaction=True)
+def test_logout_ends_a_session_completed_with_a_passkey(
+    rae: Person, service: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
+    with site(settings) as url, browsing(url) as page:
+        type_password(page, rae.email)
+        page.goto("/profile/")
+        page.get_by_role("button", name="Set up a passkey").click()
+        page.get_by_label("Name").fill("Laptop")
+        page.get_by_role("button", name="Make the passkey").click()
+        expect(page.locator("[data-codes] li")).to_have_count(10)
+        page.context.clear_cookies()
+
+        service.redirect_uris = {url + RETURN}
+        service.spoil = lambda token: token.update(sid="laptop")
+        page.goto(f"{LOGIN}?next=/profile/")
+        page.get_by_role("button", name="Sign in with Harbour ID").click()
+        page.wait_for_url(url + SECOND)
+        page.get_by_role("button", name="Use a passkey").click()
+        page.wait_for_url(f"{url}/profile/")
+
+        for sid, expected_path in (("phone", "/profile/"), ("laptop", LOGIN)):
+            assert page.request.post(url + SIGN_OUT, form={"logout_token": logout_token(service, sid=sid)}).ok
+            page.goto("/profile/")
+            assert urlsplit(page.url).path == expected_path
