@@ -26,12 +26,14 @@ from django.db.backends.postgresql.client import DatabaseClient
 from apps.timeline.clock import database_now
 from apps.timeline.entries import moment
 from rollback_portal.database_rights import grant
+from rollback_portal.database_version import major_version
 from rollback_portal.distribution import VERSION, called
 from rollback_portal.instance.terminal import SHORTAGES
 
 FORMAT = 1
 ABOUT, SECRETS, ANCHORS, ANCHOR_KEY, DUMP = "about.json", "secrets", "anchors", "anchor-key", "database.dump"
 EMPTY = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
+SCRIPT_HEADER_BYTES = 1024
 TRIES = 5  # a portal that runs meanwhile can cross the restore; Postgres then takes all of it back
 
 
@@ -80,10 +82,24 @@ def restore(path: Path) -> About:
             with _member(file, DUMP, path) as said, dump.open("wb") as copy:
                 shutil.copyfileobj(said, copy)
             _run(["pg_restore", "--no-owner", "--no-privileges", f"--file={script}", str(dump)], asks=False)
+            if major_version() < 17:
+                _disable_transaction_timeout(script)
             _replace(script)
     if "owner" in settings.DATABASES:  # at once, so that a portal which runs meanwhile can go on reading
         grant("owner")
     return about
+
+
+def _disable_transaction_timeout(script: Path) -> None:
+    """Comment out a setting that pg_restore 17 and newer always emit and that PostgreSQL 16 rejects.
+
+    Only the header is edited, in place: the rest of the script is large and contains user data.
+    """
+    with script.open("r+b") as file:
+        offset = file.read(SCRIPT_HEADER_BYTES).find(b"\nSET transaction_timeout = 0;\n")
+        if offset >= 0:
+            file.seek(offset)
+            file.write(b"\n-- ")
 
 
 def _replace(script: Path) -> None:

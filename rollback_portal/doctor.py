@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -19,15 +20,18 @@ from apps.rollbacks.engine import known_keys, shared_settings
 from apps.rollbacks.engine.worker import alive, workers_alive
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import is_connection_error, log_database_error
 from apps.timeline.record import daily_check
 from rollback_portal import disk
+from rollback_portal.database_version import major_version, version_error
 from rollback_portal.direct_database import why_pooled
 from rollback_portal.distribution import called
 from rollback_portal.health import broker
 
+logger = logging.getLogger(__name__)
+
 OK, WARNING, ERROR = "ok", "warning", "error"
 MUST_BE_ON = ("fsync", "synchronous_commit", "full_page_writes")
-OLDEST_POSTGRES = 180000
 ANCHORED_WITHIN_SECONDS = 120
 CLOCKS_APART_SECONDS = 5
 FULL_BYTES, FILLING_BYTES = 32_000_000, 1_000_000_000  # Postgres writes its log in files of 16 MB
@@ -47,21 +51,32 @@ def examine() -> Iterator[Finding]:
     if pooled := why_pooled():
         yield Finding(ERROR, f"DATABASE_URL: {pooled}")
     try:
-        yield from _database()
-        yield from _roles()
-        yield from _migrations()
-        yield worker()
-        yield from _probe()
-        yield from _machines()
-        yield from _demo()
-        yield from _record()
-        yield from _keys()
-    except DatabaseError as away:
-        yield Finding(ERROR, f"Postgres cannot be asked: {away}. Nothing can run until it answers.")
+        yield from _database_checks()
+    except DatabaseError as error:
+        if is_connection_error(error):
+            yield Finding(ERROR, f"Postgres cannot be asked: {error}. Nothing can run until it answers.")
+        else:
+            log_database_error(logger, error, "Checking the database")
+            yield Finding(ERROR, f"A query failed, so the remaining database checks were skipped: {error}")
     yield from _disk()
     yield from _webhooks()
     yield from _broker()
     yield from _settings()
+
+
+def _database_checks() -> Iterator[Finding]:
+    if message := version_error(major_version()):
+        yield Finding(ERROR, message)
+        return
+    yield from _database()
+    yield from _roles()
+    yield from _migrations()
+    yield worker()
+    yield from _probe()
+    yield from _machines()
+    yield from _demo()
+    yield from _record()
+    yield from _keys()
 
 
 def worker() -> Finding:
@@ -88,14 +103,8 @@ def _probe() -> Iterator[Finding]:
 
 def _database() -> Iterator[Finding]:
     with connection.cursor() as cursor:
-        cursor.execute("SELECT current_setting('server_version_num')::int, current_setting('server_version')")
-        number, version = cursor.fetchone()
-        yield Finding(
-            OK if number >= OLDEST_POSTGRES else WARNING,
-            f"Postgres {version}."
-            if number >= OLDEST_POSTGRES
-            else f"Postgres {version} is older than 18, which is tested.",
-        )
+        cursor.execute("SHOW server_version")
+        yield Finding(OK, f"Postgres {cursor.fetchone()[0]}.")
         apart = abs((timezone.now() - database_now()).total_seconds())
         if apart > CLOCKS_APART_SECONDS:
             yield Finding(

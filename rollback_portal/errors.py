@@ -15,6 +15,7 @@ from psycopg.errors import DiskFull
 from apps.accounts import middleware
 from apps.accounts.rest_api import TooOften, problem
 from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.database_errors import is_connection_error
 from rollback_portal.request_body import megabytes_of
 
 log = logging.getLogger("apps.errors")
@@ -63,6 +64,12 @@ def broken(request: HttpRequest) -> HttpResponse:
     """Return an answer with nothing but a number that the log has too. Asks neither database nor session."""
     error = sys.exc_info()[1]
     if isinstance(error, OperationalError | InterfaceError):
+        is_outage = is_connection_error(error)
+        summary = "the database is away" if is_outage else "database error"
+        traceback = None if is_outage else error
+        log.error(
+            "%s: %s %s", summary, request.method, ascii(request.path), exc_info=traceback, extra={"request": request}
+        )
         return _without_database(request, "full" if isinstance(error.__cause__, DiskFull) else "away")
     number = uuid4().hex[:12]
     log.error("error %s: %s %s", number, request.method, ascii(request.path), extra={"request": request})
@@ -74,7 +81,6 @@ def broken(request: HttpRequest) -> HttpResponse:
 
 def _without_database(request: HttpRequest, state: str) -> HttpResponse:
     told = WITHOUT_DATABASE[state]
-    log.error("the database is %s: %s %s", state, request.method, ascii(request.path), extra={"request": request})
     api = request.path.startswith("/api/")
     answer = problem(503, f"database_{state}", told) if api else HttpResponse(_page(503, told), status=503)
     answer["Retry-After"] = "2"

@@ -14,6 +14,8 @@ from django.http import HttpRequest, JsonResponse
 
 from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.worker import workers_alive
+from apps.timeline.database_errors import log_database_error
+from rollback_portal.database_version import version_error
 from rollback_portal.distribution import VERSION
 from rollback_portal.lifespan import is_ending
 
@@ -37,13 +39,16 @@ def ready(request: HttpRequest) -> JsonResponse:
     try:
         with connection.cursor() as cursor:
             cursor.execute("SELECT 1")
-        found["database"] = "up"
-        found["migrations"] = "done" if _is_migrated() else "missing"
+        if version_error(connection.connection.info.server_version // 10000):
+            found["database"] = "unsupported"
+        else:
+            found["database"] = "up"
+            found["migrations"] = "done" if _is_migrated() else "missing"
         if found["migrations"] == "done":
             found["keys"] = "known" if _has_known_keys() else "other"
             found["workers"] = workers_alive()
-    except DatabaseError:
-        pass  # told as "down"
+    except DatabaseError as error:
+        log_database_error(logger, error, "The readiness check")
     found["broker"] = broker()
     has_enough = bool(found["workers"]) or request.GET.get("for") == "pages"
     ok = found["keys"] == "known" and has_enough and not is_ending()

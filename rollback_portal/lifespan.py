@@ -8,6 +8,7 @@ their pages go on at another process.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import signal
 import threading
@@ -19,7 +20,10 @@ from typing import Any
 from django.db import DatabaseError, connections
 
 from apps.rollbacks.engine import known_keys
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.live.hub import end_streams
+
+logger = logging.getLogger(__name__)
 
 PATIENCE_SECONDS = 3.0  # with a Postgres that hangs; whoever asks whether the process lives wants an answer
 _ending = threading.Event()
@@ -52,8 +56,8 @@ def _why_not() -> str:
         known_keys.make_known(cookies=True)
     except known_keys.OtherKeys as other:
         return f"{other} Nothing was started."
-    except DatabaseError:
-        pass  # see above
+    except DatabaseError as error:
+        log_database_error(logger, error, "Comparing keys at startup")
     finally:
         connections.close_all()
     return ""

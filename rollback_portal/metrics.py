@@ -6,6 +6,7 @@ The numbers are of every organisation together, so they are for whoever runs the
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -31,10 +32,13 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE, RollbackState
 from apps.timeline.anchors import writer
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.record import daily_check
 from rollback_portal import disk
 from rollback_portal.distribution import VERSION
 from rollback_portal.health import broker
+
+logger = logging.getLogger(__name__)
 
 
 @login_not_required
@@ -59,7 +63,8 @@ class Portal(Collector):
             yield GaugeMetricFamily("portal_disk_free_bytes", "Room left in the data directory of this machine.", free)
         try:
             found = list(_read())
-        except DatabaseError:
+        except DatabaseError as error:
+            log_database_error(logger, error, "Collecting metrics")
             yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 0)
             return
         yield GaugeMetricFamily("portal_database_up", "Whether Postgres answers.", 1)

@@ -118,7 +118,7 @@ TEMPLATES = [
 FORM_RENDERER = "django.forms.renderers.TemplatesSetting"  # our templates come before Django's
 
 DATABASE_URL = env.required(
-    "DATABASE_URL", f"Use {CALLED('demo')} or {CALLED('up')}, or give the address of a Postgres 18 server."
+    "DATABASE_URL", f"Use {CALLED('demo')} or {CALLED('up')}, or give the URL of a PostgreSQL 16 or newer server."
 )
 DATABASE_OWNER_URL = env.text("DATABASE_OWNER_URL")
 DATABASES = {"default": env.database(DATABASE_URL)}

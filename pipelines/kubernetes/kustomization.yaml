@@ -1,4 +1,4 @@
-# Rollback Portal in a cluster: web pages and workers, each twice. You bring Postgres 18 and Valkey 9 (or Redis), and a
+# Rollback Portal in a cluster: web pages and workers, each twice. You bring Postgres 16+ and Valkey 9 (or Redis), and a
 # storage class whose volumes several nodes can mount. docs/operate.md has the folder of yours that goes around this one.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -14,6 +14,7 @@ from django.db.models import F, Prefetch, Q
 from apps.deployments.models import Environment, Pin
 from apps.deployments.production.host import HostSays, host_of
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
@@ -49,8 +50,8 @@ def keep_each(answers: Sequence[tuple[Environment, T]], keep: Callable[[Environm
     for place, said in answers:
         try:
             keep(place, said)
-        except DatabaseError as trouble:
-            logger.warning("What the host says of %s was not kept; it is asked again in its turn: %s", place, trouble)
+        except DatabaseError as error:
+            log_database_error(logger, error, f"Saving the host's state of {place}")
 
 
 @transaction.atomic

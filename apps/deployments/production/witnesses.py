@@ -33,6 +33,7 @@ from apps.deployments.production.live_release import (
 from apps.deployments.versions import SHORT_COMMIT, is_same, spellings
 from apps.providers.hosting import HostedDeployment, Live
 from apps.timeline.clock import is_recent
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.log import SYSTEM, record
 
 logger = logging.getLogger(__name__)
@@ -144,8 +145,8 @@ def believe_addresses(told: Sequence[Told]) -> None:
         if not _is_known(environment, version):
             try:
                 believe_address(environment, version, at)
-            except DatabaseError as trouble:  # most often somebody else holds its row
-                logger.warning("What %s tells was not kept; the next round asks again: %s", environment, trouble)
+            except DatabaseError as error:  # usually a lock timeout; the next round retries
+                log_database_error(logger, error, f"Saving the version reported by {environment}")
 
 
 def believe_address(environment: Environment, version: str, at: datetime) -> None:

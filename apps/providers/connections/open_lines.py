@@ -16,6 +16,7 @@ from apps.providers.connections import credentials, webhooks
 from apps.providers.connections.credentials import KeysMissing, SealBroken
 from apps.providers.listening import Going, Listening
 from apps.providers.models import Connection
+from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
@@ -42,8 +43,8 @@ def _candidates() -> list[UUID]:
     slugs = [provider.slug for provider in registry.providers() if isinstance(provider, Listening)]
     try:
         return [each.pk for each in Connection.objects.filter(provider__in=slugs, removed_at=None) if _has_line(each)]
-    except DatabaseError as away:
-        logger.warning("Postgres cannot be asked whose lines are to be held; asking again: %s", away)
+    except DatabaseError as error:
+        log_database_error(logger, error, "Listing the connections to listen on")
         return []
 
 

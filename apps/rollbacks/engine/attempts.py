@@ -33,6 +33,7 @@ from apps.rollbacks.planning.provider_state import judge
 from apps.rollbacks.states import AttemptState, StepState
 from apps.rollbacks.transitions import move_attempt, move_step
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.log import SYSTEM, record
 from apps.timeline.record.batch import insert, update
 
@@ -200,6 +201,7 @@ def _intend(
     try:
         held.write(deed)
     except (OperationalError, InterfaceError) as lost:
+        log_database_error(logger, lost, f"Committing attempt {attempt.pk}")
         _ask_whether_committed(attempt.pk, lost)
     except DatabaseError as refused:
         _explain(refused)
@@ -224,7 +226,8 @@ def _ask_whether_committed(attempt_id: UUID, lost: Exception) -> None:
     try:
         if Attempt.objects.filter(pk=attempt_id).exists():
             return
-    except DatabaseError:
+    except DatabaseError as error:
+        log_database_error(logger, error, f"Looking up attempt {attempt_id}")
         raise CannotTell from lost
     raise Gone from lost
 

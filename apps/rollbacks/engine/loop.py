@@ -57,6 +57,7 @@ from apps.rollbacks.states import OPEN, RollbackState
 from apps.rollbacks.verification import row_counts
 from apps.timeline.answers import Refused
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
@@ -115,9 +116,7 @@ def advance(rollback_id: UUID) -> bool:
     except Exception as unforeseen:
         # What Postgres cannot store it would refuse for ever; everything else goes on where the row stands.
         if isinstance(unforeseen, DatabaseError) and not isinstance(unforeseen, DataError):
-            logger.warning(
-                "Postgres went away while %s was advanced; the row tells how to go on.", rollback_id, exc_info=True
-            )
+            log_database_error(logger, unforeseen, f"Advancing rollback {rollback_id}")
             connection.close()
             return True
         if is_shortage(unforeseen):

@@ -22,7 +22,7 @@ from typing import Any
 from uuid import UUID
 
 from django.conf import settings
-from django.db import DatabaseError, OperationalError, connections, transaction
+from django.db import DatabaseError, connections, transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
@@ -31,6 +31,7 @@ from apps.rollbacks.lease import lease
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
 from apps.rollbacks.models import Rollback, Worker
 from apps.timeline.clock import database_now
+from apps.timeline.database_errors import log_database_error
 
 logger = logging.getLogger(__name__)
 
@@ -133,9 +134,9 @@ class Poll:
                 lease.free_the_dead()
                 for rollback_id in due():
                     self._advance(rollback_id)
-            except DatabaseError as away:
+            except DatabaseError as error:
                 self.standing = False
-                logger.warning("The poll could not read (%s); it goes on.", type(away).__name__)
+                log_database_error(logger, error, "Polling for due rollbacks")
             except known_keys.OtherKeys as other:
                 logger.critical("%s This worker ends.", other)
                 os.kill(os.getpid(), signal.SIGTERM)
@@ -169,8 +170,8 @@ class Poll:
     def _advance_one(self, rollback_id: UUID) -> None:
         try:
             loop.advance(rollback_id)
-        except DatabaseError as away:
-            logger.warning("Postgres is away (%s); the poll tries again.", type(away).__name__)
+        except DatabaseError as error:
+            log_database_error(logger, error, f"Advancing rollback {rollback_id}")
         except Exception:
             logger.exception("%s could not be taken up; the poll tries again.", rollback_id)
         finally:
@@ -182,9 +183,8 @@ class Poll:
         while not self.stopping.is_set():
             try:
                 chore.do()
-            except OperationalError as away:  # a line is enough: an hour without Postgres has thousands
-                reason = str(away).partition("\n")[0]
-                logger.warning("The chore “%s” waits for Postgres (%s).", chore.name, reason)
+            except DatabaseError as error:
+                log_database_error(logger, error, f"The periodic job “{chore.name}”")
             except Exception:
                 logger.exception("The chore “%s” failed; it is done again in %s s.", chore.name, chore.every_seconds)
             finally:

@@ -28,6 +28,7 @@ from django.db.models.functions import Now
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE
 from apps.timeline.clock import clock_timestamp, standing_at
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.record.batch import committed_together
 
 logger = logging.getLogger(__name__)
@@ -149,13 +150,18 @@ def _tell_of_the_epoch() -> None:
 def _take(rollback_id: UUID) -> tuple[UUID, int, str] | None:
     with connection.cursor() as cursor:
         cursor.execute(
-            """UPDATE rollbacks_rollback
+            # The CTE locks the row and keeps its previous owner; RETURNING old.* would need PostgreSQL 18.
+            """WITH previous AS (
+                   SELECT id, lease_owner FROM rollbacks_rollback
+                    WHERE id = %s AND state = ANY(%s)
+                      AND (lease_expires_at IS NULL OR lease_expires_at < clock_timestamp())
+                      FOR NO KEY UPDATE)
+               UPDATE rollbacks_rollback
                   SET fence = fence + 1, lease_owner = %s, lease_epoch = %s, wake_at = NULL,
                       lease_expires_at = clock_timestamp() + make_interval(secs => %s)
-                WHERE id = %s AND state = ANY(%s)
-                  AND (lease_expires_at IS NULL OR lease_expires_at < clock_timestamp())
-            RETURNING organisation_id, fence, old.lease_owner""",
-            [owner(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS, rollback_id, sorted(ACTIVE)],
+                 FROM previous WHERE rollbacks_rollback.id = previous.id
+            RETURNING organisation_id, fence, previous.lease_owner""",
+            [rollback_id, sorted(ACTIVE), owner(), SCHEMA_EPOCH, settings.ENGINE_LEASE_SECONDS],
         )
         return cursor.fetchone()
 
@@ -272,8 +278,8 @@ class Heartbeat:
                     also()
             except LeaseLost:
                 return
-            except DatabaseError:
-                continue  # the lease runs out by itself when Postgres stays away
+            except DatabaseError as error:  # the lease expires by itself if this keeps failing
+                log_database_error(logger, error, f"The heartbeat of rollback {self.lease.rollback_id}")
             finally:
                 connection.close()
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,9 @@ from django.conf import settings
 from django.db import DatabaseError
 
 from apps.rollbacks.models import Attempt, AttemptEvidence
+from apps.timeline.database_errors import log_database_error
+
+logger = logging.getLogger(__name__)
 
 
 def folder() -> Path:
@@ -51,7 +55,8 @@ def bring_in() -> int:
                     message=result["message"],
                     details=result,
                 )
-        except DatabaseError:
+        except DatabaseError as error:
+            log_database_error(logger, error, f"Storing the spooled result {path.name}")
             return brought
         path.unlink(missing_ok=True)
         brought += 1

@@ -4,8 +4,14 @@ from django.db import migrations, models
 from django.db.models.functions import Coalesce
 
 RULES = """
-ALTER TABLE rollbacks_plan ALTER COLUMN hash
-  SET EXPRESSION AS (coalesce(approved_hash, encode(sha256(canonical), 'hex')));
+-- PostgreSQL 16 cannot alter the expression of a generated column, so recreate the column and its constraints.
+ALTER TABLE rollbacks_rollback DROP CONSTRAINT a_rollback_runs_its_plan;
+ALTER TABLE rollbacks_plan DROP COLUMN hash;
+ALTER TABLE rollbacks_plan
+  ADD COLUMN hash varchar(64) GENERATED ALWAYS AS (coalesce(approved_hash, encode(sha256(canonical), 'hex'))) STORED,
+  ADD CONSTRAINT a_plan_is_its_hash UNIQUE (organisation_id, id, hash);
+ALTER TABLE rollbacks_rollback ADD CONSTRAINT a_rollback_runs_its_plan
+  FOREIGN KEY (organisation_id, plan_id, plan_hash) REFERENCES rollbacks_plan (organisation_id, id, hash);
 
 CREATE FUNCTION plan_keeps_its_hash() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

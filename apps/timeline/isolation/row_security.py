@@ -8,6 +8,7 @@ the application itself owns them, `doctor` says so.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -17,6 +18,10 @@ from django.db import DatabaseError, connection
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.db.migrations.operations.base import Operation
 from psycopg.pq import TransactionStatus
+
+from apps.timeline.database_errors import log_database_error
+
+logger = logging.getLogger(__name__)
 
 SETTING = "app.organisation"
 POLICY = "organisation_wall"
@@ -50,7 +55,8 @@ def lower() -> None:
         return
     try:
         _set("")
-    except DatabaseError:
+    except DatabaseError as error:
+        log_database_error(logger, error, "Resetting row-level security")
         connection.close()
 
 

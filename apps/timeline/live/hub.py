@@ -21,6 +21,7 @@ import psycopg
 from django.conf import settings
 from django.db import close_old_connections, connection, connections
 
+from apps.timeline.database_errors import log_database_error
 from apps.timeline.live.fragment import Fragment, Marks
 from apps.timeline.live.topics import PAGE_EVENTS, Topic, events_after, frames_for, newest_seq, rendered, repainted
 
@@ -166,12 +167,8 @@ class Hub:
                         self.ring(organisation_id)  # whatever happened while nobody listened
                     async for notice in line.notifies():
                         self.ring(UUID(notice.payload))
-            except (psycopg.Error, OSError, ValueError) as problem:
-                logger.warning(
-                    "The doorbell is away (%s); asking every %s s.",
-                    type(problem).__name__,
-                    SAFETY_POLL_SECONDS,
-                )
+            except (psycopg.Error, OSError, ValueError) as error:  # streams fall back to polling meanwhile
+                log_database_error(logger, error, "Listening for new events")
                 await asyncio.sleep(1)
 
     async def _pump(self) -> None:

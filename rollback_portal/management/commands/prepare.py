@@ -20,6 +20,7 @@ from apps.playbooks.shipped import publish_shipped
 from apps.rollbacks.engine import known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
 from rollback_portal.database_rights import grant
+from rollback_portal.database_version import require_supported_version
 from rollback_portal.direct_database import open_line, why_pooled
 
 
@@ -45,6 +46,7 @@ class Command(BaseCommand):
         owner = "owner" if "owner" in settings.DATABASES else "default"
         alone, new_keys = options["alone"], options["alone"] or options["new_keys"]
         demand_direct()
+        require_supported_version(owner)
         with one_after_another(owner):
             demand_known_version(owner)
             demand_the_same_kind(owner, demo=options["demo"])

@@ -22,6 +22,7 @@ from apps.timeline.answers import Refused
 from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal import backup
+from rollback_portal.database_version import require_supported_version
 
 
 class Command(BaseCommand):
@@ -44,6 +45,7 @@ class Command(BaseCommand):
                 "backup with `rollback-portal restore --aside FILE`, on any machine."
             )
         path = (Path(os.environ.get("PORTAL_CALLED_FROM", ".")) / options["file"].expanduser()).resolve()
+        require_supported_version()
         if there := _names_of_what_is_here():
             self._ask(there, options["yes"])
         erased, name = erasure.erased_here(), known_keys.known_name()

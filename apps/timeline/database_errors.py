@@ -1,0 +1,32 @@
+"""Tells a database outage from an error that retrying will not fix, and logs each accordingly."""
+
+from __future__ import annotations
+
+import logging
+
+import psycopg
+from django.db import InterfaceError, OperationalError
+
+# SQLSTATE prefixes: connection exception; server shutdown, startup or terminated session; too many connections.
+CONNECTION_SQLSTATES = ("08", "57P", "53300")
+
+
+def is_connection_error(error: BaseException) -> bool:
+    """Return True if a Django or psycopg error means that a connection was lost or could not be opened.
+
+    OperationalError alone does not: it also covers statement timeouts, deadlocks and a full disk.
+    """
+    if not isinstance(error, OperationalError | InterfaceError | psycopg.OperationalError | psycopg.InterfaceError):
+        return False
+    driver_error = error if isinstance(error, psycopg.Error) else error.__cause__
+    sqlstate: str | None = getattr(driver_error, "sqlstate", None)
+    # Client-side failures (connection refused, socket closed, pool timeout) have no SQLSTATE.
+    return sqlstate is None or sqlstate.startswith(CONNECTION_SQLSTATES)
+
+
+def log_database_error(logger: logging.Logger, error: BaseException, operation: str) -> None:
+    """Log an outage as a one-line warning, since it repeats on every retry, and anything else with its traceback."""
+    if is_connection_error(error):
+        logger.warning("%s failed: Postgres is unreachable (%s).", operation, str(error).partition("\n")[0])
+    else:
+        logger.error("%s failed.", operation, exc_info=error)

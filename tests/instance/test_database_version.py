@@ -1,0 +1,36 @@
+"""A server older than the minimum version is refused. The tests raise the minimum above the test server."""
+
+from __future__ import annotations
+
+from io import StringIO
+from typing import Any
+
+import pytest
+from django.core.management import CommandError, call_command
+from django.test import Client
+
+from rollback_portal import database_version, doctor
+
+
+@pytest.fixture(autouse=True)
+def unsupported_server(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database_version, "MIN_POSTGRES_VERSION", database_version.major_version() + 1)
+
+
+@pytest.mark.parametrize("command", [["prepare"], ["migrate", "--skip-checks"], ["restore", "--yes", "backup.tar"]])
+def test_commands_refuse_before_their_first_query(command: list[str], django_assert_num_queries: Any) -> None:
+    with django_assert_num_queries(0), pytest.raises(CommandError) as refusal:
+        call_command(*command)
+    assert str(refusal.value) == database_version.version_error(database_version.major_version())
+
+
+def test_readyz_is_503(client: Client) -> None:
+    response = client.get("/readyz?for=pages")
+    assert (response.status_code, response.json()["database"]) == (503, "unsupported")
+
+
+def test_doctor_reports_an_error() -> None:
+    message = database_version.version_error(database_version.major_version())
+    assert doctor.Finding(doctor.ERROR, message) in list(doctor.examine())
+    with pytest.raises((CommandError, SystemExit)):
+        call_command("doctor", stdout=StringIO())
