@@ -1,8 +1,11 @@
-"""The portal on a real PostgreSQL 16: migrations, a rollback, backup and restore."""
+"""The portal on a real PostgreSQL 16: migrations, a rollback, backup and restore, and failover to an older copy."""
 
 from __future__ import annotations
 
+import threading
+import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -10,9 +13,15 @@ import pytest
 from django.db import connection
 
 from apps.deployments.models import Freeze
-from apps.rollbacks.models import Rollback
+from apps.rollbacks import lifecycle, tasks
+from apps.rollbacks.engine import restore_guard, worker
+from apps.rollbacks.models import Attempt, Rollback
+from apps.timeline.anchors import writer
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
-from tests.rollbacks.conftest import Stage, _cast
+from tests.instance.watching import eventually
+from tests.rollbacks.conftest import ONLY_HOSTING, Stage, _cast
+
+OUTAGE_SECONDS = 1.0  # shorter than the pool's timeout, so no caller sees an error
 
 
 @pytest.fixture(scope="module")
@@ -49,8 +58,37 @@ def stage(
         yield Stage(outside, *_cast(outside), waits=True)
 
 
+@contextmanager
+def running_poll(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Run a worker's poll without periodic jobs. Yield once its first round has looked for due rollbacks."""
+    polled, find_due = threading.Event(), worker.due
+
+    def due() -> Any:
+        rollback_ids = find_due()
+        polled.set()
+        return rollback_ids
+
+    monkeypatch.setattr(worker, "CHORES", [])
+    monkeypatch.setattr(worker, "due", due)
+    poll = worker.Poll()
+    poll.start()
+    try:
+        assert polled.wait(30)
+        yield
+    finally:
+        poll.stop()
+        poll.loops[0].join(30)
+
+
 def state_of(rollback: Rollback) -> str:
     return Rollback.objects.get(pk=rollback.pk).state
+
+
+def switch_to(server: ExternalPostgres, cluster: Path) -> None:
+    connection.close()
+    server.stop()
+    time.sleep(OUTAGE_SECONDS)
+    server.start(cluster)
 
 
 def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgres, stage: Stage) -> None:
@@ -64,3 +102,72 @@ def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgre
 
     assert state_of(rollback) == "succeeded"
     assert Freeze.objects.active().exists()
+
+
+@pytest.mark.parametrize(
+    ("difference", "trigger", "pooled"),
+    [
+        ("system_id", "poll", True),
+        ("timeline", "poll", True),
+        ("timeline", "celery", True),
+        ("timeline", "celery", False),
+        ("anchors", "celery", True),
+    ],
+)
+def test_cancelled_rollback_does_not_run_after_a_quick_switch_to_an_older_copy(
+    server: ExternalPostgres,
+    cluster: Path,
+    stage: Stage,
+    settings: Any,
+    monkeypatch: pytest.MonkeyPatch,
+    difference: str,
+    trigger: str,
+) -> None:
+    restore_guard.hold_after_restore()
+    rollback = stage.approve(stage.propose(ONLY_HOSTING))
+    connection.close()
+    if difference == "system_id":
+        dump, login = server.folder / "portal.sql", (f"--host={server.sockets}", "--username=postgres", "portal")
+        server.run(server.bin / "pg_dump", f"--file={dump}", *login)
+        older_copy = server.create_cluster("restored")
+        server.run(server.bin / "psql", "--set=ON_ERROR_STOP=1", f"--file={dump}", *login)
+    else:
+        older_copy = server.copy_cluster(cluster)
+    if difference == "timeline":
+        (older_copy / "recovery.signal").touch()  # recovery ends on a new timeline, as a promotion does
+    server.start(cluster)
+    lifecycle.cancel(rollback, by=stage.rae, reason="No longer needed")
+    assert stage.run(rollback).state == "cancelled"
+    if difference == "anchors":
+        assert writer.anchor_due()
+    if trigger == "celery":
+        settings.ENGINE_POLL_SECONDS = 3600  # the task must be safe without help from the poll
+
+    with running_poll(monkeypatch):
+        switch_to(server, older_copy)
+        if trigger == "celery":
+            tasks.advance_rollback(str(rollback.pk))
+        # Read beside Django, so that only the worker's own connections can trigger the freeze.
+        claimed = (
+            "psql",
+            f"--host={server.sockets}",
+            "-AtUpostgres",
+            "-cSELECT fence FROM rollbacks_rollback",
+            "portal",
+        )
+        eventually(lambda: int(server.run(*claimed)) > 0, what="the worker's claim")
+
+    assert Freeze.objects.active().count() == 1
+    assert not Attempt.objects.exists()
+
+
+def test_restart_of_the_same_cluster_freezes_nothing(
+    server: ExternalPostgres, cluster: Path, stage: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert writer.anchor_due()
+    with running_poll(monkeypatch):
+        switch_to(server, cluster)
+        rollback = stage.approve(stage.propose(ONLY_HOSTING))
+        eventually(lambda: state_of(rollback) == "succeeded", what="the rollback")
+
+    assert not Freeze.objects.exists()

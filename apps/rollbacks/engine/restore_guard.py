@@ -8,8 +8,13 @@ from __future__ import annotations
 
 import hashlib
 import logging
+import threading
+from contextvars import Context
+from typing import Any
+from weakref import WeakSet
 
-from django.db import connection, transaction
+from django.db import DEFAULT_DB_ALIAS, connection, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
 
 from apps.accounts.models import Organisation
 from apps.deployments.freezes.lifecycle import freeze_all
@@ -30,6 +35,51 @@ REASON = (
 BEHIND = " behind its anchors "
 GROUND = """SELECT (SELECT system_identifier FROM pg_control_system())::text
                    || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8)"""
+# A file-level snapshot keeps the system id and the timeline, but has another start time. A recreated database has
+# another OID. In both cases only the anchors can show that data is missing.
+SERVER_IDENTITY = f"""SELECT ({GROUND}), pg_postmaster_start_time(), oid
+                        FROM pg_database WHERE datname = current_database()"""  # nosec B608 # constants only
+
+
+class ConnectionGuard:
+    """Checks the cluster identity on each new connection of a worker, before the connection is used.
+
+    The pool replaces broken connections silently, so a short failover raises no error that could trigger the check.
+    It costs one query per physical connection; the anchors are read only when the identity has changed.
+    """
+
+    def __init__(self) -> None:
+        self._verified_connections: WeakSet[Any] = WeakSet()
+        self._verified_identity: tuple[Any, ...] | None = None
+        self._lock = threading.RLock()
+
+    def verify(self, connection: BaseDatabaseWrapper, **_: Any) -> None:
+        """Receive `connection_created`, which Django sends for direct connections and for each checkout from the pool.
+
+        Returns only after any necessary freeze has been committed. On an error, closes the connection and re-raises.
+        """
+        if connection.alias != DEFAULT_DB_ALIAS or connection.connection in self._verified_connections:
+            return
+        try:
+            # An empty context keeps the freeze out of an event batch that the caller may have open.
+            if Context().run(self._verify_identity):
+                self._verified_connections.add(connection.connection)
+        except BaseException:
+            connection.close()  # otherwise the caller's next query would use it unchecked
+            raise
+
+    def _verify_identity(self) -> bool:
+        """Freeze rollbacks if this is an older copy. Return False if the check must be repeated."""
+        with connection.cursor() as cursor:
+            cursor.execute(SERVER_IDENTITY)
+            identity = cursor.fetchone()
+        with self._lock:  # other threads wait here until the freeze is committed
+            if identity != self._verified_identity:
+                self._verified_identity = None
+                if not hold_after_restore():
+                    return False
+                self._verified_identity = identity
+        return True
 
 
 def hold_after_restore() -> bool:

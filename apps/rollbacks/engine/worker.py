@@ -23,6 +23,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import DatabaseError, connections, transaction
+from django.db.backends.signals import connection_created
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
@@ -103,6 +104,7 @@ class Poll:
         self.busy: set[UUID] = set()
         self.lock = threading.Lock()
         self.standing = False
+        self.connection_guard = restore_guard.ConnectionGuard()
         self.beats_at = 0.0
         self.loops = [threading.Thread(target=self._run, name="poll", daemon=True)]
         self.loops += [
@@ -111,6 +113,7 @@ class Poll:
 
     def start(self) -> None:
         """Begin polling."""
+        connection_created.connect(self.connection_guard.verify)
         RUNNING.append(self)
         for each in self.loops:
             each.start()
@@ -120,6 +123,7 @@ class Poll:
         self.stopping.set()
         RUNNING.remove(self)
         self.threads.shutdown(wait=True, cancel_futures=True)
+        connection_created.disconnect(self.connection_guard.verify)
 
     def _run(self) -> None:
         while not self.stopping.is_set():
