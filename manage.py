@@ -13,10 +13,10 @@ def main() -> None:
         print(f"Rollback Portal {VERSION}")
         return
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
-    from django.core.management import execute_from_command_line
+    from rollback_portal.management.utility import PortalUtility
 
     by_people = called("portal") if "PORTAL_CALLED_FROM" in os.environ else sys.argv[0]
-    execute_from_command_line([by_people, *sys.argv[1:]])
+    PortalUtility([by_people, *sys.argv[1:]]).execute()
 
 
 if __name__ == "__main__":

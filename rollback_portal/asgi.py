@@ -13,5 +13,9 @@ os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 refuse_guessable_key(settings.SECRET_KEY, unless=settings.DEBUG or settings.MODE == "demo")
 
 django.setup(set_prefix=False)
+
+from rollback_portal.warm_up import warm_up  # noqa: E402  (imports models, so it needs django.setup())
+
+warm_up()
 lost_threads.watch()
 application = Handler()

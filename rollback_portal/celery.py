@@ -45,7 +45,9 @@ def start_polling(**_: Any) -> None:
     django.setup()
     from apps.providers.connections.open_lines import keep_lines
     from apps.rollbacks.engine.worker import Poll
+    from rollback_portal.warm_up import warm_up
 
+    warm_up()
     Poll().start()
     threading.Thread(target=keep_lines, args=(no_more_lines,), daemon=True, name="lines").start()
 

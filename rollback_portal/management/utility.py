@@ -1,0 +1,21 @@
+"""Django's command dispatcher, extended to warm up before a command that writes to the database."""
+
+from django.core.management import BaseCommand, ManagementUtility, get_commands
+
+# These trigger no event listeners, so they start faster without the warm-up. New commands get it by default.
+SKIP_WARM_UP = frozenset({"audit", "backup", "doctor", "faults"})
+
+
+class PortalUtility(ManagementUtility):
+    """Runs `warm_up()` before the project's own commands, but not for their help text."""
+
+    def fetch_command(self, subcommand: str) -> BaseCommand:
+        """Return the command, with everything loaded that it could otherwise load inside a transaction."""
+        command = super().fetch_command(subcommand)
+        is_project_command = get_commands()[subcommand].startswith(("apps.", "rollback_portal"))
+        wants_help = self.argv[1] != subcommand or not {"--help", "-h"}.isdisjoint(self.argv)
+        if is_project_command and subcommand not in SKIP_WARM_UP and not wants_help:
+            from rollback_portal.warm_up import warm_up  # imports models, so it needs django.setup()
+
+            warm_up()
+        return command

@@ -1,0 +1,84 @@
+"""No process loads code inside a transaction: on a slow machine that exceeds the idle-in-transaction timeout."""
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from apps.playbooks.definition import catalogue
+from apps.providers.simulation import Simulators
+from rollback_portal.instance.databases.servers import Servers
+from rollback_portal.instance.places import ROOT
+from rollback_portal.warm_up import warm_up
+from tests.instance.watching import Driven
+
+COMMANDS = (
+    "prepare",
+    "setup-link",
+    "prepare --demo",
+    "freeze --all --user admin@pulse.example --reason test",
+    "organisation create acme --name Acme --admin admin@acme.example",
+    "audit verify",
+    "backup {directory}/backup.tar",
+)
+START_WORKER = """
+from unittest.mock import patch
+import django
+django.setup()
+from rollback_portal import celery
+with patch("apps.rollbacks.engine.worker.Poll", side_effect=report_and_exit):
+    celery.start_polling()
+"""
+START_WEB = """
+import rollback_portal.asgi
+report_and_exit()
+"""
+REPORT_MODULES = """
+import sys
+def report_and_exit():
+    print(*sys.modules)
+    sys.exit()
+"""
+
+
+@pytest.mark.slow
+def test_commands_import_nothing_inside_a_transaction(
+    data: Path, tmp_path: Path, plain_environment: dict[str, str], simulators: Simulators
+) -> None:
+    report = tmp_path / "imports.json"
+    imports = {}
+    with Driven("databases", data, plain_environment) as driven:
+        env = {
+            **os.environ,
+            **{name: driven.said[name] for name in ("DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL")},
+            "PATH": Servers(driven.places, {}).path_of_programs(),
+            "PORTAL_DATA_DIR": str(data),
+            "PORTAL_MODE": "demo",
+            "PORTAL_SIMULATORS_URL": f"http://127.0.0.1:{simulators.port}",
+            "OUTBOUND_ALLOW": "127.0.0.0/8",
+        }
+        for command in COMMANDS:
+            arguments = [word.format(directory=tmp_path) for word in command.split()]
+            probe = [sys.executable, "-m", "tests.instance.import_probe", report, *arguments]
+            result = subprocess.run(probe, cwd=ROOT, env=env, capture_output=True, text=True)
+            assert result.returncode == 0, result.stderr
+            imports[command] = json.loads(report.read_text())
+    assert {command: modules for command, modules in imports.items() if modules} == {}
+
+
+@pytest.mark.parametrize("start", [START_WORKER, START_WEB], ids=["worker", "web"])
+def test_servers_load_lazy_modules_before_they_take_work(start: str) -> None:
+    modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
+    assert {"rollback_portal.urls", "apps.providers.twilio.provider", "holidays.countries"} - set(modules) == set()
+
+
+def test_a_broken_provider_package_is_logged_and_does_not_stop_the_process(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(catalogue, "installed", Mock(side_effect=ImportError))
+    warm_up()
+    assert [record.exc_info[0] for record in caplog.records if record.exc_info] == [ImportError]
