@@ -11,7 +11,10 @@ from contextlib import contextmanager
 from functools import cache
 from typing import Any
 
+import pytest
 from playwright.sync_api import Browser, sync_playwright
+
+from tests.quick import QUICK_ENV
 
 
 @contextmanager
@@ -21,6 +24,8 @@ def chromium() -> Iterator[Browser]:
     To start it takes longer than most of its tests. Playwright leaves an event loop running in this thread, which
     Django and asyncio would stumble over: it is out of sight where no browser is lent.
     """
+    if os.environ.get(QUICK_ENV):
+        pytest.skip("--quick starts no browser; mark this test as `story` to deselect it")
     before = events._get_running_loop()
     browser, loop = _started()
     events._set_running_loop(loop)

@@ -22,7 +22,7 @@ from django.test.client import store_rendered_templates
 from tests import emptying, prepared_statements, template
 
 NUMBERS = itertools.count(1)
-pytest_plugins = ["tests.simulators", "tests.scheduling"]
+pytest_plugins = ["tests.simulators", "tests.scheduling", "tests.quick"]
 
 
 def stay_on_this_machine(event: str, arguments: tuple[Any, ...]) -> None:

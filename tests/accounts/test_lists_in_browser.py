@@ -9,7 +9,7 @@ import pytest
 from apps.accounts.models import Holiday, Person
 from tests.accounts.browsing import browsing, site, type_password
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 TABLE = "Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n".encode("cp1252")
 
 

@@ -22,6 +22,7 @@ def page(transactional_db: None, settings: Any, monkeypatch: pytest.MonkeyPatch)
         yield page
 
 
+@pytest.mark.story
 def test_a_passkey_is_made_signs_in_and_proves_again_who_is_there(ada: Person, page: Page) -> None:
     type_password(page, ada.email)
 
@@ -65,6 +66,7 @@ def test_a_passkey_is_made_signs_in_and_proves_again_who_is_there(ada: Person, p
     assert not Authenticator.objects.exists()
 
 
+@pytest.mark.story
 def test_a_passkey_of_somebody_who_left_opens_nothing(ada: Person, page: Page) -> None:
     type_password(page, ada.email)
     page.goto("/profile/")

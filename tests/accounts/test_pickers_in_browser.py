@@ -12,7 +12,7 @@ from apps.incidents.models import Incident
 from tests.accounts.browsing import browsing, site, type_password
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
 def test_an_environment_is_found_with_the_keyboard(settings: Any, team: Organisation, ada: Person) -> None:

@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from tests.accounts.browsing import browsing, site, type_password
 from tests.accounts.factories import PersonFactory
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
 def test_a_list_narrows_while_somebody_types(settings: Any, ada: Person) -> None:

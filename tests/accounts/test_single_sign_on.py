@@ -365,6 +365,7 @@ def test_somebody_elses_proof_is_none(ada: Person, rae: Person, service: Provide
 # --- in a real browser, to another site and back ----------------------------------------------------------------------
 
 
+@pytest.mark.story
 @pytest.mark.django_db(transaction=True)
 def test_the_button_leads_there_and_back(
     ada: Person, rae: Person, service: Provider, settings: Any, monkeypatch: pytest.MonkeyPatch

@@ -50,7 +50,7 @@ def main(arguments: list[str]) -> int:
     folder.chmod(0o711)  # as root, the databases' user passes through
     places = Places(folder)
     try:
-        browser = chromium()
+        browser = "" if "--quick" in arguments else chromium()  # tests/quick.py runs no browser test
         places.make()
         with places.held("test"):
             return _with_servers(places, browser, arguments)
