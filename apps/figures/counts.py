@@ -34,6 +34,7 @@ from apps.deployments.environment_kinds import elsewhere
 from apps.figures.measures import AFFECTED, CLOSE, DECIDE, FALSE, LOSS, NOTICE, RECOVER, SUCCESS, Measure
 from apps.figures.selection import Chosen
 from apps.incidents.models import Incident
+from apps.rollbacks.data_loss import alias_lost_data
 from apps.rollbacks.models import Rollback, Stage
 from apps.rollbacks.states import RollbackState, StageState
 
@@ -101,7 +102,7 @@ SOURCES: dict[str, Source] = {
     CLOSE.name: Source(incidents_of, Q(lasted__gte=NO_TIME), "lasted"),
     FALSE.name: Source(incidents_of, Q(alarm__right__isnull=False), good=Q(alarm__right=False)),
     SUCCESS.name: Source(runs_of, ENDED, good=SUCCEEDED & Q(relapsed=False)),
-    LOSS.name: Source(runs_of, ENDED, good=~Q(question__losses=[])),
+    LOSS.name: Source(runs_of, ENDED, good=Q(lost_data=True)),
     AFFECTED.name: Source(
         incidents_of, Q(affected_users_percent__isnull=False), "affected_users_percent", kind=FloatField
     ),
@@ -109,7 +110,7 @@ SOURCES: dict[str, Source] = {
 
 
 def counted(chosen: Chosen, *groupings: str) -> dict[str, dict[Any, dict[str, Counted]]]:
-    """Return grouping → group → measure → what was counted, for each of some GROUPS and for WHOLE. Two queries.
+    """Return grouping → group → measure → what was counted, for each of some GROUPS and for WHOLE.
 
     Postgres reads each case once, whatever is asked of it; its own percentiles would need a reading for each grouping.
     """
@@ -117,7 +118,8 @@ def counted(chosen: Chosen, *groupings: str) -> dict[str, dict[Any, dict[str, Co
     for rows_of in (incidents_of, runs_of):
         sources = {name: source for name, source in SOURCES.items() if source.rows is rows_of}
         keys = {by: _key(chosen, by, rows_of) for by in groupings}
-        rows = list(rows_of(chosen).order_by().values_list(*map(_outcome, sources.values()), *keys.values()))
+        queryset = alias_lost_data(runs_of(chosen)) if rows_of is runs_of else rows_of(chosen)
+        rows = list(queryset.order_by().values_list(*map(_outcome, sources.values()), *keys.values()))
         groups = {by: _grouped(rows, len(sources) + place) for place, by in enumerate(keys)} | {WHOLE: {WHOLE: rows}}
         for by, parts in groups.items():
             for group, some in parts.items():
@@ -130,6 +132,7 @@ def cases(chosen: Chosen, measure: Measure, missing: float | None = None) -> Que
     """Return the rows behind a figure, each with `took` or `good`; with `missing` only those that miss this target."""
     source = SOURCES[measure.name]
     rows = source.rows(chosen).filter(source.counts)
+    rows = alias_lost_data(rows) if measure is LOSS else rows
     rows = rows.select_related("service" if source.rows is incidents_of else "incident__service")
     if source.good is not None:
         rows = rows.annotate(good=ExpressionWrapper(source.good, BooleanField()))

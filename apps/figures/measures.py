@@ -83,7 +83,7 @@ FALSE = Measure(
 
 LOSS = Measure(
     "loss", "Rollbacks with losses",
-    "Of all rollbacks that sent something and ended: those for which a loss, such as of data, had to be accepted.",
+    "Of all rollbacks that sent something and ended: those in which a step that loses data ran, or may have run.",
     "loss_percent", 0, "%", good="lost something",
 )  # fmt: skip
 AFFECTED = Measure(

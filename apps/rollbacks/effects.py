@@ -25,7 +25,7 @@ class Flight:
 class Standing:
     """The positions of a plan's steps, by what has become of them. Every step is in exactly one of the lists.
 
-    `unproven` names some of the applied ones again: they were accepted, and their effect is still being looked for.
+    `unproven` names some of the applied ones again: they were accepted, but their effect has not been verified.
     """
 
     applied: Sequence[int]
@@ -66,16 +66,16 @@ GROUPS = ("applied", "partly", "unclear", "skipped", "undo_unseen", "put_back", 
 def standing_of(steps: Iterable[Step]) -> Standing:
     """Sort the steps of a run, which come with their attempts, by what has become of them. Reads nothing more."""
     sorted_out: dict[str, list[int]] = {name: [] for name in GROUPS}
-    flights, verifying = [], set()
+    flights, unverified = [], set()
     for step in steps:
-        if step.state == StepState.VERIFYING:
-            verifying.add(step.position)
+        if step.state != StepState.SUCCEEDED:
+            unverified.add(step.position)
         attempts = [attempt for attempt in step.attempts.all() if attempt.kind == "apply"]
         if under_way := next((attempt for attempt in attempts if attempt.state in OPEN), None):
             flights.append(Flight(step.position, _until(under_way)))
         else:
             sorted_out[_became(step, attempts)].append(step.position)
-    unproven = [position for position in sorted_out["applied"] if position in verifying]
+    unproven = [position for position in sorted_out["applied"] if position in unverified]
     return Standing(in_flight=flights, unproven=unproven, **sorted_out)
 
 
@@ -168,11 +168,6 @@ def results_of(step: Step, said: Mapping[str, Any]) -> list[dict[str, str]]:
     if len(parts) < 2 or not newest:
         return []
     return [_line(part, newest.get(part)) for part in parts]
-
-
-def changed_something(step: Step) -> bool:
-    """Say whether a request of this step had its effect, whatever became of the step."""
-    return any(attempt.kind == "apply" and attempt.state in EFFECTIVE for attempt in step.attempts.all())
 
 
 def _newest(step: Step) -> dict[str, Attempt]:

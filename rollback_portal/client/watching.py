@@ -97,15 +97,21 @@ class Watched:
     def lines(self) -> list[str]:
         """Return how it stands."""
         told = [f"{places.in_words(self.incident)} ({self.incident['state'].replace('_', ' ')})"]
-        if run := self.rollback:
-            told.append(f"{title_of(run)}: {standing(run['approvals'], run['state'])}")
-            told += [
-                f"  {MARKS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {step['message']}".rstrip()
-                for step in run["steps"]
-            ]
-            if run["state"] == "needs_operator":
-                told.append(f"Action needed: {run['html_url']}")
-        return told
+        return told + run_lines(self.rollback) if self.rollback else told
+
+
+def run_lines(run: dict[str, Any]) -> list[str]:
+    """Return a run's state and steps, followed by the reason if it failed or was cancelled."""
+    lines = [f"{title_of(run)}: {standing(run['approvals'], run['state'])}"]
+    for step in run["steps"]:
+        not_run = run["state"] in OVER and step["state"] == "pending"
+        message = step["message"] or ("Not run" if not_run else "")
+        lines.append(f"  {MARKS.get(step['state'], '·')} {step['position']:2}  {step['name']}  {message}".rstrip())
+    if run["state"] == "needs_operator":
+        lines.append(f"Action needed: {run['html_url']}")
+    elif run["state"] in {"failed", "cancelled"}:
+        lines.append(run["reason"])
+    return lines
 
 
 class Screen:

@@ -146,7 +146,7 @@ def test_a_flag_that_is_refused_does_not_hide_the_one_that_was_turned(stage: Sta
     assert f"LaunchDarkly turned {FLAGS[0]} off in production." in page
     assert f"asked to turn {FLAGS[1]} off" in page
     assert f"{FLAGS[1]} was not changed" in page
-    assert "a step was partly done" in page
+    assert 'data-effect="partial"' in page
     assert "nothing changed" not in page.lower()
 
 

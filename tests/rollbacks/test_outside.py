@@ -144,7 +144,8 @@ def test_pause_and_resume_and_cancel(stage: Any) -> None:
     lifecycle.cancel(rollback, by=stage.rae, reason="The fix is out")
     rollback = stage.run(rollback)
     assert rollback.state == "cancelled"
-    assert rollback.reason.startswith("The fix is out. Done: step")
+    assert rollback.reason.startswith("The fix is out. ")
+    assert "Done: step" in rollback.reason
     assert "Not done: " in rollback.reason
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -15,7 +14,7 @@ from apps.incidents.next_step import outlook
 from apps.incidents.page.chart import above, measured
 from apps.incidents.page.situation import share_in_words
 from apps.incidents.states import IncidentState
-from apps.rollbacks.states import RollbackState, StepState
+from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
 from apps.timeline.answers import Unacceptable
 from apps.timeline.models import Visibility
 
@@ -78,7 +77,7 @@ def gaps(text: str) -> list[str]:
 
 
 def facts_of(incident: Incident) -> Facts:
-    """Return what words about the incident are held against. Five queries at most."""
+    """Return what words about the incident are held against."""
     now = timezone.now()
     seen = measured(incident, now)
     failing = above(seen, incident.environment.error_limit_percent)
@@ -102,7 +101,6 @@ def refuse_untrue(incident: Incident, audience: str, text: str) -> None:
 
 
 def losses_of(incident: Incident) -> list[str]:
-    """Return what the plans of runs that changed something have lost, as their approvers accepted it."""
-    runs = incident.rollbacks.exclude(state__in=[RollbackState.AWAITING_APPROVAL, RollbackState.REJECTED])
-    done = runs.filter(steps__state=StepState.SUCCEEDED, steps__kind="action").distinct().select_related("plan")
-    return [loss for run in done for loss in json.loads(bytes(run.plan.canonical)).get("losses", [])]
+    """Return the losses of the steps that ran, or may have run, in the runs of an incident."""
+    runs = prefetch_loss_data(incident.rollbacks.filter(approved_at__isnull=False))
+    return list(dict.fromkeys(loss for run in runs for loss in get_losses(run)))

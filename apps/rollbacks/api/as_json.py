@@ -21,6 +21,8 @@ from apps.deployments.models import Deployment
 from apps.rollbacks import effects
 from apps.rollbacks.advice.next_playbook import as_json as go_on_as_json
 from apps.rollbacks.advice.next_playbook import go_on_with
+from apps.rollbacks.changes import get_changes
+from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.effects import waits_for
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning import schema_fit
@@ -79,6 +81,7 @@ def as_json(rollback: Rollback) -> dict[str, Any]:
         "ahead": first.as_json() if (first := ahead(rollback, timezone.now())) else None,
         "go_on_with": go_on_as_json(go_on_with(rollback, plan, steps)),
         "standing": effects.as_json(effects.standing_of(steps)),
+        "changes": [change.as_json() for change in get_changes(steps, plan)],
         "compensated": [step.position for step in steps if step.compensated],
         "approvals": agreement(rollback.question),
         "timings": {
@@ -164,13 +167,13 @@ LOGGED = (
 
 
 def logged(rows: QuerySet[Rollback]) -> QuerySet[Rollback]:
-    """Return those of the rollbacks that stand in the log, with what their rows tell. One query."""
+    """Return those of the rollbacks that stand in the log, with what their rows tell."""
     rows = rows.filter(approved_at__isnull=False).only(*LOGGED)
     rows = rows.select_related("service", "environment", "incident", "requester", "question")
     # Not Coalesce: Postgres takes it for something that could see through the wall, and uses no index with it.
     rows = rows.alias(answered=Case(When(question__beforehand=None, then="question"), default="question__beforehand"))
     votes = Vote.objects.filter(question=OuterRef("answered"), decision="approve").order_by("cast_at")
-    return rows.annotate(approvers=ArraySubquery(votes.values("person__name")))
+    return prefetch_loss_data(rows).annotate(approvers=ArraySubquery(votes.values("person__name")))
 
 
 def log_row(rollback: Any) -> dict[str, str]:
@@ -185,7 +188,7 @@ def log_row(rollback: Any) -> dict[str, str]:
         "reason": rollback.incident.title,
         "method": f"{rollback.question.title} ({rollback.get_state_display().lower()})",
         "duration": duration,
-        "data_loss": "; ".join(rollback.question.losses) or "none named",
+        "data_loss": "; ".join(get_losses(rollback)) or ("none" if rollback.question.losses else "none named"),
         "deployed_by": rollback.requester.name,
         "approved_by": ", ".join(rollback.approvers),
     }

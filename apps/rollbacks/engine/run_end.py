@@ -8,6 +8,7 @@ from apps.deployments.models import FreezeSwitch
 from apps.deployments.production.host import host_of
 from apps.incidents import lifecycle as incidents
 from apps.rollbacks import checklists, events
+from apps.rollbacks.changes import describe_failure, get_changes, summarize
 from apps.rollbacks.effects import standing_of
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
@@ -79,7 +80,13 @@ def start_compensation(held: HeldRun) -> None:
 def finish(held: HeldRun, state: str, reason: str) -> None:
     """Give the run its final or resting state, and say so to everything that follows from it."""
     with held.as_decided() as run:
-        done = what_was_done(run) if state in {RollbackState.CANCELLED, RollbackState.FAILED} else ""
+        done = ""
+        if state in {RollbackState.CANCELLED, RollbackState.FAILED}:
+            steps = list(run.steps.prefetch_related("attempts"))
+            changes = get_changes(steps, json.loads(bytes(run.plan.canonical)))
+            done = f"{summarize(changes)} {what_was_done(steps)}".strip()
+            if state == RollbackState.FAILED:
+                reason = describe_failure(steps, changes) or reason
         if state == RollbackState.CANCELLED:
             reason = reason or _why(run)
             if run.state != RollbackState.CANCELLING:
@@ -151,9 +158,8 @@ def _halted(run: Rollback, reason: str) -> None:
         incidents.halt_recovery(run.incident, reason=reason, by=SYSTEM)
 
 
-def what_was_done(run: Rollback) -> str:
+def what_was_done(steps: list[Step]) -> str:
     """Say what has become of the plan: "Done: steps 1, 2. Unclear: step 4. Not done: steps 5–7."."""
-    steps = run.steps.order_by("position").prefetch_related("attempts")
     return " ".join(f"{what.capitalize()}: {which}." for what, which, _ in standing_of(steps).facts)
 
 

@@ -15,6 +15,7 @@ from django.urls import reverse
 from apps.deployments.models import Environment
 from apps.providers import registry
 from apps.providers.connections.credentials import KeysMissing, SealBroken
+from apps.rollbacks.changes import has_run
 from apps.rollbacks.effects import results_of, said_of
 from apps.rollbacks.models import Attempt, LogLine, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
@@ -32,6 +33,7 @@ LAMPS = {
     "failed": "disproved",
     "waiting": "not_yet",
 }
+RESPONSE_TITLES = {"failed": "Not accepted", "unknown": "Unconfirmed"}
 DIRECTIONS = {"→": "sent", "←": "answered"}
 IN_TROUBLE = frozenset({"failed", "unknown"})
 OPEN = UNDER_WAY | IN_TROUBLE
@@ -76,7 +78,8 @@ def lamps_of(step: Step, rollback: Rollback) -> list[dict[str, Any]] | None:
     if step.kind != "action" or not step.lamps:
         return None
     last = "Serving" if step.role == "hosting" else "Effective"
-    names = (("Requested", "requested"), ("Accepted", "accepted"), (last, "serving"))
+    response = RESPONSE_TITLES.get(step.lamps.get("accepted", {}).get("state"), "Accepted")
+    names = (("Requested", "requested"), (response, "accepted"), (last, "serving"))
     return [_lamp(step, rollback, name, key) for name, key in names]
 
 
@@ -122,6 +125,8 @@ def _row(rollback: Rollback, step: Step, said: Mapping[str, Any], log: list[dict
         "log_label": f"What was sent and answered in step {step.position}",
         "support": support_of(step),
     }
+    if step.state == "pending" and rollback.state in FINAL:
+        row["word"] = "Not finished" if has_run(step) else "Not run"
     if moving and (holds := hold_time.read(step.holding)):
         early = reverse("rollbacks:decision", args=[rollback.pk, step.position])
         row["holds"] = {"since": holds.since, "until": holds.done_at, "needed": holds.needed, "early": early}
@@ -206,7 +211,7 @@ def _unlit_words(step: Step, rollback: Rollback, key: str, lamp: Mapping[str, An
         return f"{provider} refused"
     if key == "accepted" and lamp.get("state") == "unknown":
         return f"no clear answer from {provider}"
-    return in_versions(lamp.get("text", "") or "not yet", rollback)
+    return in_versions(lamp.get("text", "") or ("not reached" if rollback.state in FINAL else "not yet"), rollback)
 
 
 def _proof(mark: str, text: str) -> dict[str, str]:

@@ -22,7 +22,8 @@ from apps.incidents.page.situation import recover_by, recovered_at
 from apps.rollbacks import events
 from apps.rollbacks.advice.comparison import ways_out
 from apps.rollbacks.advice.next_playbook import go_on_with
-from apps.rollbacks.effects import changed_something, standing_of, waits_for
+from apps.rollbacks.changes import Change, Effect, describe_failure, get_changes, group_by_effect, summarize
+from apps.rollbacks.effects import standing_of, waits_for
 from apps.rollbacks.engine.run_end import puts_its_target_live
 from apps.rollbacks.engine.worker import workers_alive
 from apps.rollbacks.interventions.resume_point import step_in_question
@@ -67,6 +68,7 @@ def context(rollback: Rollback) -> dict[str, Any]:
     elsewhere = [] if rollback.state in FINAL else held_steps(rollback, steps, rollback.environment.freeze_switch)
     held = held_by(steps, frozen=bool(freezes or elsewhere), workers=workers)
     healthy = healthy_at(rollback, steps, now, held=held)
+    changes = get_changes(steps, plan)
     return {
         "rollback": rollback,
         "incident": rollback.incident,
@@ -84,11 +86,11 @@ def context(rollback: Rollback) -> dict[str, Any]:
         "ahead": ahead(rollback, now),
         "step_now": step_in_question(rollback, steps, on),
         "done": sum(step.state in DONE for step in steps),
-        "changed": any(changed_something(step) for step in steps),
+        **_changes_context(rollback, changes),
         "stages": stages_of(rollback),
         "go_on": go_on_with(rollback, plan, steps),
         "title": rollback.question.title,
-        "lead": _lead(rollback, steps, moving, seen, held),
+        "lead": _failure(rollback, steps, changes) or _lead(rollback, steps, moving, seen, held),
         "served": _served(moving),
         "pin": _pins(rollback),
         "freezes": freezes,
@@ -222,6 +224,22 @@ def _pins(rollback: Rollback) -> Pin | None:
     if rollback.state != "succeeded" or rollback.kind != "rollback":
         return None
     return Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None).first()
+
+
+def _failure(rollback: Rollback, steps: list[Step], changes: list[Change]) -> str:
+    """Summarize a run that failed after making changes; return an empty string for any other run."""
+    cause = describe_failure(steps, changes) if rollback.state == "failed" else ""
+    return f"{cause} {summarize(changes)}".strip() if cause else ""
+
+
+def _changes_context(rollback: Rollback, changes: list[Change]) -> dict[str, Any]:
+    """Return the number of steps per effect and, for a failed or cancelled run, the steps themselves."""
+    groups = group_by_effect(changes)
+    counts = [f"{len(group)} {effect.label.lower()}" for effect, group in groups if effect != Effect.UNCHANGED]
+    return {
+        "changes": groups if rollback.state in {"failed", "cancelled"} else [],
+        "change_count": " · ".join(counts) or "no changes made",
+    }
 
 
 def _lead(rollback: Rollback, steps: list[Step], moving: list[Step], seen: Picture, held: str) -> str:

@@ -1,0 +1,74 @@
+"""The data loss that a run caused: those of the approved losses whose steps ran, or may have run."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
+
+from apps.playbooks.definition.playbook import MESSAGE_ROLES
+from apps.providers.base import Risk
+from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
+from apps.rollbacks.models import Plan, Rollback, Step
+from apps.rollbacks.planning.wording import losses_of
+from apps.rollbacks.states import StepState
+
+HAS_PLANNED_LOSS = ~Q(question__losses=[])
+
+
+def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Load what `get_losses` needs. Plans and steps are read only for incomplete runs with a planned loss."""
+    plan = Subquery(Plan.objects.filter(pk=OuterRef("plan_id")).values("canonical"))
+    steps = Step.objects.filter(_is_incomplete("rollback_id")).exclude(rollback__question__losses=[])
+    return (
+        runs.select_related("question")
+        .annotate(incomplete_plan=Case(When(HAS_PLANNED_LOSS & Q(_is_incomplete("pk")), then=plan)))
+        .prefetch_related(Prefetch("steps", steps.prefetch_related("attempts"), to_attr="loss_steps"))
+    )
+
+
+def get_losses(run: Any) -> list[str]:
+    """Return the losses of a run from `prefetch_loss_data`. Those that may not have happened are marked."""
+    if run.incomplete_plan is None or not run.loss_steps:
+        return list(run.question.losses)
+    return _losses_of_steps(run.loss_steps, json.loads(bytes(run.incomplete_plan)))
+
+
+def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
+    """Add the boolean alias `lost_data`. Evaluates the incomplete runs that have a planned loss."""
+    incomplete = runs.filter(HAS_PLANNED_LOSS, _is_incomplete("pk")).only("organisation", "question__losses")
+    lossless = [run.pk for run in prefetch_loss_data(incomplete) if not get_losses(run)]
+    return runs.alias(lost_data=Case(When(HAS_PLANNED_LOSS & ~Q(pk__in=lossless), then=True), default=False))
+
+
+def _is_incomplete(run_field: str) -> Exists:
+    steps = Step.objects.filter(rollback_id=OuterRef(run_field), kind__in=CHANGING_KINDS)
+    steps = steps.exclude(role__in=sorted(MESSAGE_ROLES))
+    return Exists(steps.filter(~Q(state=StepState.SUCCEEDED) | Q(compensated=True)))
+
+
+def _losses_of_steps(steps: Sequence[Step], plan: Mapping[str, Any]) -> list[str]:
+    effects = {change.position: change.effect for change in get_changes(steps, plan)}
+    completed = {step.position for step in steps if step.state == StepState.SUCCEEDED}
+    may_have_run = completed | {position for position, effect in effects.items() if effect != Effect.UNCHANGED}
+    # A loss named by the playbook, the release or the schema check has no step of its own. It follows from the
+    # steps that replace the release or destroy data, and does not necessarily outlast their compensation.
+    main_steps = {entry["position"] for entry in plan["steps"] if _is_main_step(entry)} or set(effects)
+    compensated = {step.position for step in steps if step.compensated}
+    losses = []
+    for loss in plan["losses"]:
+        own_steps = {entry["position"] for entry in plan["steps"] if loss in losses_of(entry)}
+        confirmed = own_steps & completed if own_steps else main_steps <= completed - compensated
+        if confirmed:
+            losses.append(loss)
+        elif (own_steps or main_steps) & may_have_run:
+            losses.append(f"{loss.rstrip('.')} (unconfirmed)")
+    return losses
+
+
+def _is_main_step(entry: Mapping[str, Any]) -> bool:
+    replaces_release = entry.get("serves_traffic") or entry.get("changes_release")
+    is_destructive = entry.get("risk") == Risk.DESTRUCTIVE
+    return bool(replaces_release or is_destructive or entry["kind"] == "human" or entry.get("role") == "database")
