@@ -15,6 +15,8 @@ from apps.approvals.rules.standard_rules import give_rules
 from apps.demo.team_rules import TEAM_RULES
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle as incidents
+from apps.playbooks.documents.import_document import import_document
+from apps.playbooks.file_format.writer import to_yaml
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
@@ -223,3 +225,13 @@ def test_a_step_that_nobody_could_approve_stops_the_proposal(stage: Stage) -> No
     )
     with pytest.raises(Refused, match="Step 1, Put the previous version back: Technical Lead must"):
         stage.propose(text)
+
+
+@pytest.mark.parametrize(("command", "roles"), [("psql shop < shop.sql", [["cto"]]), ("pg_dump shop > shop.sql", [])])
+def test_an_imported_restore_needs_the_cto_even_at_p0(derrimut: Stage, command: str, roles: list[list[str]]) -> None:
+    runbook = f"# Shop\n\n1. Stop the shop.\n2. Run this:\n\n   ```bash\n   {command}\n   ```\n\n3. Start the shop.\n"
+    (draft,) = import_document(runbook.encode()).drafts
+    rollback = propose(derrimut, "P0", to_yaml(draft))
+    assert [seat.roles for seat in rollback.question.seats.all()] == roles
+    expected = approval_rules.expected(derrimut.incident, draft, 1, {})
+    assert ("restore" in expected.situation.impacts) == bool(roles)

@@ -34,26 +34,28 @@ def own(said: Approvals, name: str, *, fallback: bool = False) -> Own:
 
 
 def impacts_of_steps(steps: Iterable[Mapping[str, Any]], losses: Iterable[str]) -> frozenset[str]:
-    """Return what planned steps do: each is a mapping with `role`, `action` and `risk` where it has them."""
+    """Return what planned steps do: each is a mapping with optional `role`, `action`, `risk` and `restores`."""
     found = {DATA_LOSS} if any(True for _ in losses) else set()
     for step in steps:
         risk = str(step.get("risk", Risk.SAFE))
         if risk == Risk.DESTRUCTIVE:
             found.add(DESTRUCTIVE)
-        if is_restore(str(step.get("role", "")), str(step.get("action", "")), risk):
+        if step.get("restores") or is_restore(str(step.get("role", "")), str(step.get("action", "")), risk):
             found.add(RESTORE)
     return frozenset(found)
 
 
 def impacts_of(definition: Definition, catalogue: Catalogue) -> frozenset[str]:
     """Return what a playbook does wherever it is used, before anything is planned: the worst that its steps can do."""
-    offered = [
+    offered: list[dict[str, Any]] = [
         {"role": step.role, "action": step.action, "risk": offer.action.risk}
         for step in definition.steps
         if isinstance(step, ActionStep)
         for offer in catalogue.offers(step.use)
     ]
-    offered += [{"risk": step.risk} for step in definition.steps if isinstance(step, HumanStep)]
+    offered += [
+        {"risk": step.risk, "restores": step.restores} for step in definition.steps if isinstance(step, HumanStep)
+    ]
     lost = [offer.action.lost for step in definition.steps if isinstance(step, ActionStep)
             for offer in catalogue.offers(step.use) if offer.action.lost]  # fmt: skip
     return impacts_of_steps(offered, [*(loss.text for loss in definition.all_losses), *lost])

@@ -189,11 +189,15 @@ class CheckStep(Step):
 
 @dataclass(frozen=True)
 class HumanStep(Step):
-    """Something a person does; the run waits for them. `changes` is what is different then, `expect` what they see."""
+    """Something a person does; the run waits for them. `changes` is what is different then, `expect` what they see.
+
+    `restores` marks a database restore, to which the approval rules for restores apply.
+    """
 
     instructions: str = ""
     evidence: bool = False
     risk: Risk = Risk.SAFE
+    restores: bool = False
     changes: str = ""
     expect: str = ""
 

@@ -11,6 +11,7 @@ from apps.playbooks.documents.blocks import OTHER_WAY, Block, Kind
 from apps.playbooks.documents.commands import Offer, is_command, known, offers
 from apps.playbooks.documents.gaps import literal
 from apps.playbooks.documents.places import Placed
+from apps.playbooks.documents.step_risk import assess
 from apps.playbooks.documents.telling import FORBIDS
 from apps.playbooks.documents.topics import GO_BACK, IF, MARKUP, NO, STEP, SYMBOLS, Topic, plain_title, topic_of
 
@@ -28,21 +29,6 @@ LOOKS = re.compile(
     r"verif|check|health|look|test|smoke|open|see\b|start ?page|prüf|vérif|comprob|確認|확인", re.IGNORECASE
 )
 MORE = re.compile(r",|;|\band\b|\bthen\b|\bund\b|\bdann\b|\bet\b|\bpuis\b|\by\b|\be\b", re.IGNORECASE)
-QUOTED = re.compile(r"^(?:message|slack|nachricht)\b.*$|“[^”\n]*”", re.IGNORECASE | re.MULTILINE)  # what is only said
-PODS = re.compile(r"kubectl\s+delete\s+pods?\b", re.IGNORECASE)
-DELETES = re.compile(
-    r"\bdropdb\b|\bdrop\s+(?:the\s+)?(?:database|db|table|schema|collection|column|index|user|role|keyspace|topic)\b|\btruncat\w*|\brm\s+-\w*[rf]|\bdelet(?:e|es|ing)\b|\bdestroy\w*|\bwipe|\bpurge|\bflush(?:all|db)\b|\bunlink\b|\bredis-cli\b[^\n]*\bdel\b"
-    r"|\bformat\s+/|\bmkfs|\b(?:pg_|mongo)restore\b|\brestor(?:e|ing)\b[^.\n]{0,60}\b(?:database|backup|snapshot|dump|db|data)\b"
-    r"|\b(?:database|backup|snapshot|dump|db)\b[^.\n]{0,40}\brestore\b|--force(?!-with|-recreate)\b"
-    r"|\bpush\b[^\n]* -f\b|reset\s+--hard"
-    r"|\bpush\s+\S+\s+:\S|\bremove-item\b|--clean\b|-recurse\s+-force|\blösche?n?\b|gelöscht|einspielen|\bsupprim\w+|\beliminar?\b|\bborrar\b|\bapagar\b"
-    r"|\bexcluir\b|\bcancella\w*|\bverwijder\w*|削除|삭제",
-    re.IGNORECASE,
-)
-DATA = re.compile(
-    r"\bdropdb\b|\bdrop\s+(?:table|database|schema|column)|\btruncate\b|\bdelete\s+from\b|restore|terraform\s+destroy|flush(?:all|db)|\brm\s+-\w*r|einspielen",
-    re.I,
-)
 
 
 @dataclass(frozen=True)
@@ -218,14 +204,12 @@ def _by_person(name: str, text: str) -> list[Fields]:
         step: Fields = {"name": name if not found else cut(f"{name} (continued)"), "human": literal(part)}
         if topic_of(name) is Topic.PROOF:
             step["evidence"] = True
-        done = [
-            line
-            for line in QUOTED.sub("", PODS.sub("", part)).split("\n")
-            if DELETES.search(line) and not NO.search(line)
-        ]
-        if done:
+        assessment = assess(part)
+        if assessment.destructive:
             step["risk"] = "destructive"
-        if any(DATA.search(line) and not IF.search(line) for line in done):
+        if assessment.restores:
+            step["restores"] = True
+        if assessment.loses_data:
             step["losses"] = [literal(f"What “{name}” deletes or overwrites.")]
         found.append(step)
     return found

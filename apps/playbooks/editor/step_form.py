@@ -84,6 +84,7 @@ class StepForm(GrownForm):
                 found["check"]["with"] = given
         elif isinstance(self.step, HumanStep):
             found |= {"human": said["human"], "evidence": said["evidence"] or None}
+            found["restores"] = said["restores"] or None
         for name, value in self.said().items():
             found[name] = _whole(settled(shapes_of_steps()[name], self.text.get(name), value), self.text.get(name))
         return found
@@ -120,6 +121,7 @@ def _own_fields(step: Step, catalogue: Catalogue) -> Iterator[tuple[str, forms.F
     elif isinstance(step, HumanStep):
         yield "human", _text("What to do", step.instructions)
         yield "evidence", forms.BooleanField(label="Asks for evidence", required=False, initial=step.evidence)
+        yield "restores", forms.BooleanField(label="Restores a database", required=False, initial=step.restores)
 
 
 def _given(step: Step) -> Mapping[str, Any]:

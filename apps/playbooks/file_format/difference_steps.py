@@ -169,6 +169,8 @@ def _human_changes(at: int, old: HumanStep, new: HumanStep) -> Iterator[str]:
         yield sentence(f"Step {at} asks people for something else", old.instructions, new.instructions)
     if old.evidence != new.evidence:
         yield f"Step {at} {'now needs' if new.evidence else 'no longer needs'} evidence."
+    if old.restores != new.restores:
+        yield f"Step {at} is {'now' if new.restores else 'no longer'} marked as a database restore."
 
 
 def _agreement(step: Step) -> str:

@@ -239,6 +239,7 @@ def _human(fields: Fields, common: dict[str, Any]) -> Step:
         instructions=instructions,
         evidence=fields.yes("evidence"),
         risk=fields.choice("risk", Risk, Risk.SAFE),
+        restores=fields.yes("restores"),
         changes=fields.text("changes", longest=LONGEST_TEXT),
         expect=fields.text("expect", longest=LONGEST_TEXT),
     )

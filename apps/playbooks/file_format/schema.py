@@ -224,6 +224,7 @@ def _step() -> Schema:
         "human": TEXT,
         "evidence": {"type": "boolean"},
         "risk": _words(Risk, Risk.SAFE),
+        "restores": {"type": "boolean"},
         "changes": TEXT,
         "expect": TEXT,
     }

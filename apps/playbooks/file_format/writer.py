@@ -95,6 +95,7 @@ def step_document(step: Step) -> Document:
             {
                 "evidence": step.evidence or None,
                 "risk": _unless(step.risk, Risk.SAFE),
+                "restores": step.restores or None,
                 "changes": step.changes,
                 "expect": step.expect,
             }

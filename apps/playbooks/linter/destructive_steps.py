@@ -33,6 +33,8 @@ def destroys(step: Step, catalogue: Catalogue) -> bool:
 
 def restores(step: Step, catalogue: Catalogue) -> bool:
     """Say whether a step puts other data in the place of what people wrote."""
+    if isinstance(step, HumanStep) and step.restores:
+        return True
     if not destroys(step, catalogue):
         return False
     if isinstance(step, ActionStep):

@@ -60,10 +60,11 @@ def plan_step(
     return _action(environment, step, said, values, readings)
 
 
-def _by_hand(step: HumanStep, values: Mapping[str, Any], position: int) -> dict[str, str]:
+def _by_hand(step: HumanStep, values: Mapping[str, Any], position: int) -> dict[str, Any]:
     """Return what a person's work does, as far as the playbook says it: how bad, what is different, what they see."""
     said = {
         "risk": "" if step.risk is Risk.SAFE else str(step.risk),
+        "restores": step.restores,
         "changes": filled(step.changes, values, position),
         "expect": filled(step.expect, values, position),
     }

@@ -78,7 +78,7 @@ NOT_DATA = ONLY_TELL | {"flags", "cache"}
 def _may_touch_data(said: Mapping[str, Any]) -> bool:
     """Say whether a step may write to a database: through it, or by a workflow, request or person that can do all."""
     if said["kind"] == "human":
-        return said.get("risk", "safe") != "safe"
+        return said.get("risk", "safe") != "safe" or bool(said.get("restores"))
     if said["kind"] != "action" or said["risk"] == "safe" or said["role"] in NOT_DATA:
         return False
     return said["action"] in ANYTHING or (said["role"] in DATA and not said.get("changes_release"))

@@ -50,7 +50,10 @@ DESTROYING = {
         "Database: If migration applied, run rollback or compensating script"
     ],
     "database-migration-rollback": ["Rollback Migration (Use with EXTREME caution)"],
-    "database-rollback": ["If rollback fails, engage disaster recovery (restore from backup) per 15-04"],
+    "database-rollback": [
+        "If rollback fails, engage disaster recovery (restore from backup) per 15-04",
+        "Rollback migration",
+    ],
     "git-based-rollback": ["Create Rollback Branch"],
     "emergency-rollback-script": ["Emergency Rollback Script"],
     "database-restore-from-backup": ["Execute restore"],

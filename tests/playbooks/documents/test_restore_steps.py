@@ -1,0 +1,155 @@
+"""The importer marks a step as a restore by its commands, not by prose or sample output."""
+
+from __future__ import annotations
+
+import shlex
+import textwrap
+
+import pytest
+from hypothesis import given, seed, settings
+from hypothesis import strategies as st
+
+from apps.playbooks.definition.playbook import HumanStep
+from apps.playbooks.documents.import_document import import_document
+from apps.playbooks.documents.restore_commands import is_read_only, is_restore_command, logical_lines
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.file_format.writer import to_yaml
+from apps.providers.base import Risk
+
+RESTORES = [
+    'psql "$DATABASE_URL" < /srv/nightly/shop.sql',
+    "psql shop <shop.sql >load.log 2>&1",
+    "psql -h <host> shop < <dump-file>",
+    "psql -v ON_ERROR_STOP=1 -f shop.sql shop",
+    "PGPASSWORD=$PASS /usr/lib/postgresql/16/bin/psql --file=shop.sql",
+    "psql shop -c '\\i shop.sql'",
+    "cat shop.sql | psql shop",
+    "gunzip -c shop.sql.gz | sudo -u postgres psql shop",
+    "zcat shop.sql.gz | docker exec -i mysql mysql -u root shop",
+    "aws s3 cp s3://backups/shop.sql - | psql shop",
+    "pg_dump staging | psql shop",
+    "psql shop < <(zcat shop.sql.gz)",
+    "pg_restore --no-owner --if-exists -d shop shop.dump",
+    "mysql -u root -p shop < shop.sql",
+    'mysql shop -e "source shop.sql"',
+    "mongorestore --drop --gzip --archive=shop.gz",
+    "sqlite3 shop.db '.restore nightly.db'",
+    "echo '.read shop.sql' | sqlite3 shop.db",
+    "sqlcmd -Q \"RESTORE DATABASE shop FROM DISK = 'shop.bak'\"",
+    "docker compose -f prod.yml exec -T db psql -U shop < shop.sql",
+    "kubectl exec -i $(kubectl get pod -l app=db -o name) -- psql shop < shop.sql",
+    "aws rds restore-db-instance-to-point-in-time --source-db-instance-identifier shop",
+    "gcloud sql backups restore 17 --restore-instance=shop",
+    "gcloud sql import sql shop gs://backups/shop.sql",
+    "az postgres flexible-server restore --name shop-2 --source-server shop",
+    "heroku pg:backups:restore b101 DATABASE_URL",
+    "npx wrangler d1 time-travel restore shop --timestamp=1700000000",
+    "pgbackrest --stanza=main --delta restore",
+    "./scripts/restore.sh nightly",
+]
+HARMLESS = [
+    "pg_dump --clean -f shop.sql shop",
+    "pg_dump shop | gzip > before-restore-backup.sql.gz",
+    "docker exec mysql mysqldump shop > shop.sql",
+    "mongodump --archive=shop.gz",
+    "pg_restore --list shop.dump",
+    "mongorestore --dryRun dump/",
+    "sqlite3 shop.db '.backup nightly.db'",
+    'psql -h <host> -U <user> -c "SELECT count(*) FROM orders WHERE total < 5"',
+    "echo 'SELECT 1' | psql shop",
+    "psql shop <<< 'SELECT 1'",
+    "psql -c 'SELECT 1' | tail -f",
+    "docker compose -f prod.yml exec db psql -l",
+    "aws rds describe-db-snapshots",
+    "gcloud sql backups list --instance=shop",
+    "grep pg_restore /var/log/syslog",
+    "ls /backups # then psql shop < shop.sql",
+]
+WRAPPERS = [
+    lambda command: f"ssh -i key deploy@db1 {shlex.quote(command)}",
+    lambda command: f"sudo -u postgres sh -c {shlex.quote(command)}",
+    lambda command: f"kubectl exec -n shop db-0 -- bash -c {shlex.quote(command)}",
+    lambda command: f"cd /srv && {command}",
+]
+
+
+def import_step(body: str) -> HumanStep:
+    document = (
+        f"# Shop rollback\n\n1. Stop the shop.\n2. Next:\n\n{textwrap.indent(body, '   ')}\n\n3. Start the shop.\n"
+    )
+    (draft,) = import_document(document.encode()).drafts
+    step = parse(to_yaml(draft)).steps[1]
+    assert isinstance(step, HumanStep)
+    return step
+
+
+def fenced(script: str, language: str = "bash") -> str:
+    return f"```{language}\n{script}\n```"
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        *map(fenced, RESTORES),
+        fenced("gunzip -c shop.sql.gz |\n  psql \\\n    --host db1 shop"),
+        fenced("psql shop \\\n  -f shop.sql"),
+        fenced("$ psql shop < shop.sql\nSET\nCOPY 12", "console"),
+        fenced("sqlite3 shop.db\nsqlite> .restore nightly.db", ""),
+        fenced("psql shop <<SQL\n\\i shop.sql\nSQL"),
+        fenced("zcat shop.sql.gz | psql shop", "text"),
+        "If there is no other way, run `psql shop < shop.sql`.",
+        "Don't forget to run `psql shop < shop.sql`.",
+        "Run psql shop < shop.sql on the host.",
+        "    psql shop < shop.sql",
+        "Restore the database from last night's backup in the console.",
+    ],
+)
+def test_a_restore_is_destructive_and_names_a_loss(body: str) -> None:
+    step = import_step(body)
+    assert (step.risk, len(step.losses)) == (Risk.DESTRUCTIVE, 1)
+    assert step.restores
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        *map(fenced, HARMLESS),
+        fenced("docker compose ps") + "\n\nThe names in the output are truncated after twenty characters.",
+        fenced("$ tail load.log\npg_restore: processing data\nTRUNCATE TABLE", "console"),
+        fenced("tail load.log") + "\n\nExpected output:\n\n" + fenced("DROP TABLE\npg_restore: done", ""),
+        fenced("# psql shop < shop.sql\nsystemctl status shop"),
+        "Never run `psql shop < shop.sql` here.",
+    ],
+)
+def test_dumps_queries_and_sample_output_are_safe(body: str) -> None:
+    step = import_step(body)
+    assert (step.risk, step.losses) == (Risk.SAFE, ())
+    assert not step.restores
+
+
+@pytest.mark.parametrize(
+    "command", ["dropdb --no-password shop", "ls /srv && sudo rm -rf /srv/mongodump", "echo 'DROP TABLE a' | psql"]
+)
+def test_other_destructive_commands_are_not_restores(command: str) -> None:
+    step = import_step(fenced(command))
+    assert (step.risk, step.restores) == (Risk.DESTRUCTIVE, False)
+
+
+@seed(1)
+@settings(max_examples=300, deadline=None, database=None)
+@given(st.sampled_from(RESTORES + HARMLESS), st.lists(st.sampled_from(WRAPPERS), max_size=2), st.integers(0, 8))
+def test_wrappers_and_continuations_do_not_change_the_result(command: str, wrappers: list, breaks: int) -> None:
+    script = command
+    for wrap in wrappers:
+        script = wrap(script)
+    (line,) = logical_lines(script.replace(" ", " \\\n  ", breaks))
+    assert is_restore_command(line) == (command in RESTORES)
+
+
+@seed(1)
+@settings(max_examples=300, deadline=None, database=None)
+@given(st.lists(st.sampled_from([*"<>|&;()'\"\\#$ \n", "psql", "sudo", "pg_restore", "-f", "x"]), max_size=30))
+def test_malformed_input_never_raises(tokens: list[str]) -> None:
+    for line in logical_lines("".join(tokens)):
+        assert isinstance(is_restore_command(line), bool)
+        assert isinstance(is_read_only(line), bool)
