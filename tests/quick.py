@@ -32,6 +32,7 @@ SYSTEM_PATHS = (
     "tests/providers/cluster",
     "tests/providers/test_prometheus_itself.py",
     "tests/released",
+    "tests/rollbacks/test_external_postgres.py",
     "tests/rollbacks/test_library.py",
     "tests/security/test_fuzz.py",
     "tests/security/test_matrix.py",

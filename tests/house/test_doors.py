@@ -28,6 +28,7 @@ RAW_HTML = {
 }
 # Imports inside functions hide which way they point. Some must wait until Django stands.
 LATE_IMPORTS = {
+    "rollback_portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after the set-up",
     "rollback_portal/command.py": "a command loads no more than it needs, and answers at once",
     "rollback_portal/request_handling.py": "models can be imported only after the set-up",
