@@ -29,6 +29,9 @@ LIVE_AFTER_RUN = kind(
     "{version} is live in {service} {environment}, says {witness}; before it was {previous}. "
     "{rollback} may have done it.",
 )
+ROLLOUT_STUCK = kind(
+    "deployment.rollout_stuck", "The rollout of {version} to {service} {environment} is stuck. {reason}"
+)
 HELD = kind(
     "environment.held",
     "{service} {environment} was rolled back to {version}: the gate lets another release out only when others approve.",

@@ -153,6 +153,9 @@ def change_environment(
     became = environment.kind == word and word != before
     if connected := _set_roles(environment, connections or {}):
         changes += connected
+        if environment.desired_id and "hosting" in (connections or {}):  # the former host reported that rollout
+            environment.desired, environment.stuck_reason, environment.host_says = None, "", {}
+            environment.save(update_fields=["desired", "stuck_reason", "host_says"])
     if connected or became:
         remember(environment)
         hold_what_is_shared(environment.organisation_id)

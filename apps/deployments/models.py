@@ -108,7 +108,8 @@ class Environment(OrganisationRow):
     hosting provider answered last: {"at", "live", "source", "pinned", "addresses", "shares", "problem", "by_hand"}, the
     last being what it said while nothing was rolled back. `address_says` is which version the public address told last:
     {"at", "version"}. `live` is what follows from both and from registrations: `live_by` names who said so (host,
-    address, run or registration), `live_seen_at` when last.
+    address, run or registration), `live_seen_at` when last. `desired` is the release that the host is rolling out,
+    until that rollout completes or is undone; `stuck_reason` is set while it is stuck.
     """
 
     service = WithinOrganisation(Service, related_name="environments")
@@ -122,6 +123,8 @@ class Environment(OrganisationRow):
     live_since = models.DateTimeField(null=True)
     live_by = models.CharField(max_length=20, blank=True, default="", db_default="")
     live_seen_at = models.DateTimeField(null=True)
+    desired = WithinOrganisation("Deployment", null=True, related_name="+")
+    stuck_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
     host_says = models.JSONField(default=dict, blank=True)
     address_says = models.JSONField(default=dict, blank=True, db_default=models.Value({}, models.JSONField()))
     look_at = models.DateTimeField(null=True)  # when the host is asked next what is live; null: as soon as possible
@@ -146,6 +149,29 @@ class Environment(OrganisationRow):
     def is_production(self) -> bool:
         """Whether it is guarded as production: also where its kind is one that an earlier version took."""
         return is_production(self.kind)
+
+    @property
+    def stuck_release(self) -> Deployment | None:
+        """The release whose rollout is stuck, if any."""
+        return self.desired if self.stuck_reason else None
+
+    @property
+    def stuck_upgrade(self) -> Deployment | None:
+        """The stuck release, if an older one still serves in its place. A stuck rollback does not count."""
+        stuck, live = self.stuck_release, self.live if self.stuck_reason else None
+        return stuck if stuck and live and stuck != live and stuck.deployed_at >= live.deployed_at else None
+
+    def rollback_source(self, target: Deployment | None = None) -> Deployment | None:
+        """Return the release that a rollback to `target` replaces.
+
+        That is the live release, unless the rollback undoes an incomplete rollout: a stuck upgrade, or any rollout
+        when the target is the release that still serves.
+        """
+        if target is not None and target.pk == self.desired_id:
+            return self.live
+        if target is not None and target.pk == self.live_id:
+            return self.desired or self.live
+        return self.stuck_upgrade or self.live
 
     @cached_property
     def connected_roles(self) -> frozenset[str]:

@@ -50,7 +50,7 @@ def in_production(environments: QuerySet[Environment]) -> list[InProduction]:
     """Return a line for each of some environments, in their order. Four queries, however many there are."""
     query = (
         environments.defer(None)
-        .select_related("service", "live")
+        .select_related("service", "live", "desired")
         .annotate(way_back_id=_way_back())
         .prefetch_related(
             "connections__connection",
@@ -76,6 +76,8 @@ def _way_back() -> Coalesce:
 
 def _line(row: Any, way_back: Deployment | None) -> InProduction:
     hosting = [one.connection for one in row.connections.all() if one.role == "hosting"]
+    if row.stuck_upgrade and row.live.good and not row.live.taken_back_by:
+        way_back = row.live
     return InProduction(
         environment=row,
         live=row.live,

@@ -60,7 +60,7 @@ def call(watch: Watch, trigger: Trigger, seen: Seen, *, may_begin: bool = True) 
 def _is_known(watch: Watch, since: datetime) -> bool:
     """Say whether people know already: it was proposed, or somebody resolved an incident while it was like this."""
     resolved = Incident.objects.filter(environment=watch.environment, resolved_at__gte=since)
-    return watch.proposals.filter(release=watch.environment.live).exists() or resolved.exists()
+    return watch.proposals.filter(release=watch.environment.rollback_source()).exists() or resolved.exists()
 
 
 def _is_busy(environment: Environment) -> bool:

@@ -59,6 +59,9 @@ class Live:
     `addresses` maps each production address to the deployment it points to; `source` says in words how it was
     found. `shares` says in percent how the traffic is split while a new release gets only a part of it. `by_hand`:
     people promote each release, none goes live automatically; None while a rollback or pause hides what is usual.
+
+    `moving_to` is the deployment that the host is configured to serve, while its rollout is incomplete.
+    `stuck_reason` says why that rollout has failed or stalled; it is empty for a healthy one.
     """
 
     reference: str
@@ -67,6 +70,7 @@ class Live:
     moving_to: str = ""
     shares: Mapping[str, float] = field(default_factory=dict)
     by_hand: bool | None = None
+    stuck_reason: str = ""
 
 
 @dataclass(frozen=True)

@@ -75,9 +75,8 @@ def _start_unasked(rollback: Rollback, *, by: Person, plan_hash: str, accepts: S
 
 
 def is_stale(rollback: Rollback) -> bool:
-    """Say whether something else has gone live since the plan was made."""
-    live = Environment.objects.filter(pk=rollback.environment_id).values_list("live_id", flat=True).get()
-    return live != rollback.previous_id
+    """Return whether the release that the plan replaces has changed since the plan was made."""
+    return rollback.is_stale_in(Environment.objects.get(pk=rollback.environment_id))
 
 
 def start(question: Question, by: Any) -> None:

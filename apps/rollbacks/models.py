@@ -20,6 +20,7 @@ from apps.timeline.isolation.foreign_keys import FrequentRow, OrganisationRow, W
 
 if TYPE_CHECKING:
     from apps.accounts.models import Person
+    from apps.deployments.models import Environment
 
 
 class Plan(OrganisationRow):
@@ -127,6 +128,12 @@ class Rollback(OrganisationRow):
     def reference(self) -> str:
         """The name people say aloud: RB-7."""
         return f"RB-{self.number}"
+
+    def is_stale_in(self, environment: Environment) -> bool:
+        """Return whether `environment` has moved away from the release that the plan replaces."""
+        if self.kind != "rollback" or self.target_id == self.previous_id or environment.desired_id is None:
+            return environment.live_id != self.previous_id
+        return environment.rollback_source(self.target) != self.previous
 
     @property
     def is_followed(self) -> bool:

@@ -75,15 +75,16 @@ def prepare(
         )
     if target.environment_id != environment.pk:
         raise Unacceptable("The target belongs to another environment.", field="target", code="unknown_reference")
+    previous = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     if definition.keeps_release and environment.live:
-        target = environment.live
-    elif environment.live_id == target.pk:
+        target = previous = environment.live
+    elif previous == target:
         raise Unacceptable(f"{target.version} is live already. Choose another target.", field="target")
     reason = " ".join(reason.split())[:500]
     if not definition.keeps_release:
         refuse_unexplained(target, reason)
     wish = Wish(
-        incident, environment, target, environment.live, revision, definition,
+        incident, environment, target, previous, revision, definition,
         checked(definition, inputs), by, rollback_id or new_id(), by_itself, reason=reason,
     )  # fmt: skip
     return wish, _answerable(wish, plan(wish))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.deployments.production import host_watch
 from tests.providers.simulators.accounts import Vercel, site
 from tests.rollbacks.conftest import ONLY_HOSTING, move_to
 
@@ -88,6 +89,18 @@ def test_a_rolling_release_is_ended_by_a_rollback_that_is_really_sent(stage: Any
     assert [effect["kind"] for effect in stage.outside.effects("vercel")][-1] == "rollback"
     told = Vercel(stage.outside)("GET", "/v1/projects/prj_portal/rolling-release?state=ACTIVE").json()
     assert told == {"rollingRelease": None}
+
+
+def test_a_rolling_release_without_traffic_is_rolled_back_to_the_serving_release(stage: Any) -> None:
+    move_to(stage, stage.good.version)
+    stage.outside.settings("vercel", rolling_release={"deployment": stage.bad.reference, "percent": 0})
+    stage.incident.environment = host_watch.look(stage.environment)
+    assert (stage.incident.environment.live, stage.incident.environment.stuck_release) == (stage.good, None)
+
+    rollback = stage.run(stage.approve(stage.propose(ONLY_HOSTING)))
+
+    assert (rollback.state, rollback.previous) == ("succeeded", stage.bad)
+    assert [effect["kind"] for effect in stage.outside.effects("vercel")][-1] == "rollback"
 
 
 def test_a_rolling_release_that_reaches_everybody_while_people_agree_holds_up_no_rollback(stage: Any) -> None:

@@ -45,7 +45,7 @@ def _keep(environment: Environment, said: HostSays) -> None:
 
 def _with_list(environment: Environment, said: HostSays) -> HostSays:
     """Return what the host says of a release that nobody has registered as well: its commit, its author, its time."""
-    served = newest_served(said.live) if said.live else ""
-    if not served or environment.deployments.filter(reference=served).exists():
+    references = {newest_served(said.live), said.live.moving_to} - {""} if said.live else set()
+    if environment.deployments.filter(reference__in=references).count() == len(references):
         return said
     return ask_host(environment, anew=True) or said

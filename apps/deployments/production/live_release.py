@@ -40,6 +40,8 @@ def went_live(
         take_back(replaced, deployment, by=by_run(rollback))
     if rollback and not pinned:
         _give_back(environment, rollback)
+    if previous == deployment and replaced and replaced.pk == environment.desired_id:
+        previous = replaced  # the target served throughout; the run undid an incomplete rollout
     if previous is None or previous.pk != deployment.pk or rollback is None:
         incident = getattr(rollback, "incident_id", None)
         put_live(environment, deployment, since=now, by=RUN)
@@ -90,7 +92,8 @@ def put_live(environment: Environment, deployment: Deployment, *, since: datetim
     """
     environment.live, environment.live_since = deployment, since
     environment.live_by, environment.live_seen_at = by, timezone.now()
-    environment.save(update_fields=["live", "live_since", "live_by", "live_seen_at"])
+    environment.desired, environment.stuck_reason = None, ""  # the host reports it again if it still applies
+    environment.save(update_fields=["live", "live_since", "live_by", "live_seen_at", "desired", "stuck_reason"])
     deployment.served_at, deployment.taken_back_by = deployment.served_at or since, ""
     deployment.went_live_at = since
     deployment.save(update_fields=["served_at", "went_live_at", "taken_back_by"])

@@ -84,11 +84,47 @@ def believe_host(environment: Environment, said: HostSays) -> Environment:
     row.save(update_fields=["host_says"])
     if said.problem or said.live is None:
         return row
+    was_stuck, moving_to = row.stuck_release, said.live.moving_to
+    desired = release_of(row, moving_to, said.listed.get(moving_to), said.at) if moving_to else None
     if reference := newest_served(said.live):
         release = release_of(row, reference, said.listed.get(reference), said.at)
-        row = _settle(row, release, HOST, said.host, said.at, rolled_back=said.pinned is not None)
+        if desired is None and release == row.live:
+            row = _record_undone_rollout(row, release, said.host)
+        rolled_back = said.pinned is not None
+        row = _settle(row, release, HOST, said.host, said.at, rolled_back=rolled_back, desired=desired)
+    _save_rollout(row, desired, said.live.stuck_reason, was_stuck)
     _follow_pin(row, bool(said.pinned), said)
     return row
+
+
+def _save_rollout(
+    environment: Environment, desired: Deployment | None, stuck_reason: str, was_stuck: Deployment | None
+) -> None:
+    """Store the rollout in progress, and add a timeline event when it becomes stuck. The caller holds the row lock."""
+    stuck_reason = stuck_reason[:500] if desired else ""
+    if (environment.desired, environment.stuck_reason) != (desired, stuck_reason):
+        environment.desired, environment.stuck_reason = desired, stuck_reason
+        environment.save(update_fields=["desired", "stuck_reason"])
+    if desired and stuck_reason and desired != was_stuck:
+        incident = _cause_of(environment, desired).incident
+        record(events.ROLLOUT_STUCK, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names_of(desired))
+
+
+def _record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:
+    """Mark the desired release as rolled back, now that the host has dropped it and `live` still serves."""
+    desired = environment.desired
+    if desired is None or desired == live:
+        return environment
+    run = _cause_of(environment, desired).rollback
+    if run and (run.previous_id, run.target_id) == (desired.pk, live.pk):
+        return went_live(environment, live, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+    if run is None and environment.stuck_upgrade:
+        take_back(desired, live, by=f"somebody at {host}")
+    return environment
+
+
+def _cause_of(environment: Environment, deployment: Deployment) -> Cause:
+    return next((cause for ask in _causes if (cause := ask(environment, deployment)) != Cause()), Cause())
 
 
 def _is_dated_ahead(environment: Environment) -> bool:
@@ -234,30 +270,39 @@ def as_kept(said: HostSays) -> dict[str, Any]:
         "pinned": said.pinned.reference if said.pinned else "",
         "addresses": dict(said.live.addresses) if said.live else {},
         "shares": dict(said.live.shares) if said.live else {},
+        "moving_to": said.live.moving_to if said.live else "",
+        "stuck_reason": said.live.stuck_reason if said.live else "",
         "problem": said.problem[:500],
     }
 
 
 def _settle(
-    environment: Environment, deployment: Deployment, by: str, witness: str, at: datetime, *, rolled_back: bool = False
+    environment: Environment,
+    deployment: Deployment,
+    by: str,
+    witness: str,
+    at: datetime,
+    *,
+    rolled_back: bool = False,
+    desired: Deployment | None = None,
 ) -> Environment:
     """Write that the witness sees this release live, and return the environment. The caller holds its row.
 
-    `rolled_back`: the host says that this was a rollback.
+    `rolled_back`: the host says that this was a rollback. `desired` is the release that the host is rolling out.
     """
     previous = environment.live
     if previous and previous.pk == deployment.pk:
         environment.live_by, environment.live_seen_at = by, at
         environment.save(update_fields=["live_by", "live_seen_at"])
         return environment
-    cause = next((found for ask in _causes if (found := ask(environment, deployment)) != Cause()), Cause())
+    cause = _cause_of(environment, deployment)
     run = cause.rollback
     if run and run.target_id == deployment.pk:
         return went_live(environment, deployment, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
     builder = cause.builder
     if builder and builder.kind == "rollback" and previous and previous.pk == builder.previous_id:
         take_back(previous, deployment, by=by_run(builder))
-    elif run is None:
+    elif run is None and not (desired and desired == previous):  # a release that lost its traffic is not yet undone
         who = f"somebody at {witness}" if by == HOST else "somebody"
         _judge_by_hand(environment, deployment, who, went_back=rolled_back or deployment.served_at is not None)
     put_live(environment, deployment, since=at, by=by)

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import HostSays, ask_host
 from apps.deployments.targets.fitness import Asked, Judged, judge
-from apps.deployments.targets.suspects import Suspect, suspects
+from apps.deployments.targets.suspects import Suspect, suspected_rollout, suspects
 from apps.deployments.versions import spellings
 from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import is_recent
@@ -36,18 +36,23 @@ class Target:
     usable_reason: str
     checked_at: datetime | None
     page: str = ""  # the provider's own page about it
+    is_stuck: bool = False
+    undoes_rollout: bool = False  # it still serves, and a rollback to it undoes a stuck upgrade
 
     @property
     def known_good(self) -> bool:
-        """Marked as good, nothing speaks against it, and it is not what runs now."""
+        """Marked as good, nothing speaks against it, and a rollback to it would change something."""
         results = {test.name: test.result for test in self.tests}
-        spoken_against = self.is_live or self.usable is False or False in results.values()
+        is_current = self.is_stuck or (self.is_live and not self.undoes_rollout)
+        spoken_against = is_current or self.usable is False or False in results.values()
         return results["successful"] is True and not spoken_against
 
     @property
     def because(self) -> str:
         """The first reason why it is not known to be good, or an empty text."""
-        if self.is_live:
+        if self.is_stuck:
+            return "Its rollout is stuck."
+        if self.is_live and not self.undoes_rollout:
             return "It is what runs now."
         if self.usable is False:
             return self.usable_reason
@@ -84,9 +89,10 @@ def resolve_target(
 ) -> Deployment:
     """Return the deployment that `text` (an id, the provider's reference or a version) names here.
 
-    Without a text: the newest known-good one from before the issue that is not live; inside a transaction give
-    `ask=False`, so that the host is not called. Raises Unacceptable when the text is ambiguous or names nothing here,
-    or when there is nothing known to be good; going forward (`kind`) there is never a default.
+    Without a text: the newest known-good one from before the issue that is not live, or the live one while an upgrade
+    is stuck; inside a transaction give `ask=False`, so that the host is not called. Raises Unacceptable when the text
+    is ambiguous or names nothing here, or when there is nothing known to be good; going forward (`kind`) there is
+    never a default.
     """
     if text and text.strip():
         return _named(environment, text.strip())
@@ -142,15 +148,18 @@ def _target(deployment: Deployment, environment: Environment, asked: Asked) -> T
     if asked.host and not asked.host.problem:
         (usable, reason), checked_at = look_up(deployment, asked.host), asked.host.at
     hosted = asked.host.listed.get(deployment.reference) if asked.host else None
+    is_live = deployment.pk == environment.live_id
     return Target(
         deployment=deployment,
         tests=judge(deployment, asked),
         age=timezone.now() - deployment.deployed_at,
-        is_live=deployment.pk == environment.live_id,
+        is_live=is_live,
         usable=usable,
         usable_reason=reason,
         checked_at=checked_at,
         page=hosted.page if hosted else "",
+        is_stuck=deployment == environment.stuck_release,
+        undoes_rollout=is_live and suspected_rollout(environment, asked.before) is not None,
     )
 
 

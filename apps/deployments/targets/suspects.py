@@ -27,12 +27,14 @@ class Suspect:
     deployment: Deployment
     seconds_before: float
     why: str
+    is_stuck: bool = False
 
 
 def suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
     """Return the releases that may have caused an issue that began at `started_at`, the likeliest first.
 
-    The last release before the issue is always there, however old; releases after it come last.
+    The last release before the issue is always there, however old; releases after it come last. A stuck rollout
+    comes first.
     """
     latest = started_at + CLOCKS_DIFFER
     first = Coalesce("served_at", "deployed_at")  # what went live again since is judged by its first time
@@ -44,7 +46,18 @@ def suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
     earlier = [row for row in newest if row.live_at <= started_at]
     later = [row for row in reversed(newest) if row.live_at > started_at]
     recent = [row for row in earlier[1:] if started_at - row.live_at < LONG_AGO]
-    return [_suspect(row, started_at) for row in (*earlier[:1], *recent, *later)][:SHOWN]
+    stuck = suspected_rollout(environment, started_at)
+    ranked = [_suspect(row, started_at) for row in (*earlier[:1], *recent, *later) if row != stuck]
+    if stuck:
+        why = f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}"
+        ranked.insert(0, Suspect(stuck, (started_at - stuck.deployed_at).total_seconds(), why, is_stuck=True))
+    return ranked[:SHOWN]
+
+
+def suspected_rollout(environment: Environment, started_at: datetime | None) -> Deployment | None:
+    """Return the stuck upgrade, unless it began well after the issue: then it is an attempted fix, not the cause."""
+    stuck = environment.stuck_upgrade
+    return stuck if stuck and (started_at is None or stuck.deployed_at <= started_at + CLOCKS_DIFFER) else None
 
 
 def span(seconds: float) -> str:

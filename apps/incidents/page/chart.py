@@ -130,6 +130,7 @@ def _marks(incident: Incident, suspect: Deployment | None, since: datetime, outs
         if (m := known[event.kind])
     ]
     if suspect and suspect.deployed_at >= since:
-        release = {"label": "Updated"} if outside else {"label": suspect.version, "rest": "live"}
+        state = "deployed" if suspect.pk == incident.environment.desired_id else "live"
+        release = {"label": "Updated"} if outside else {"label": suspect.version, "rest": state}
         marks.insert(0, {"at": suspect.deployed_at, "kind": "deployed", **release})
     return marks

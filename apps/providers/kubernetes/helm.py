@@ -30,9 +30,11 @@ from apps.providers.kubernetes import (
     helm_deletions,
     helm_gitops,
     helm_records,
+    hosted,
     images,
     manifests,
     outcomes,
+    revisions,
     rollout,
     workloads,
 )
@@ -61,13 +63,24 @@ def live(access: Access) -> Live:
     now = _deployed(known)
     if now is None:
         return Live("", f"Helm's records: no revision of {place.name} is deployed")
-    coming = _reference(known[0], known) if known[0].status.startswith("pending") else ""
-    runs = _image_of(access, place, now)
+    latest = known[0]
+    incomplete = latest.status == FAILED or latest.status.startswith("pending")
+    desired = latest if incomplete and latest.fingerprint != now.fingerprint else now
+    coming = "" if desired is now else _reference(desired, known)
+    reason = f"Helm marked revision {desired.number} as failed." if desired.status == FAILED else ""
+    runs, serving_image, workload_reason = _rollout_of(access, place, now)
+    if workload_reason and (stuck := next((release for release in (desired, *known) if release.image == runs), None)):
+        older = (release for release in (now, *known) if release.fingerprint != stuck.fingerprint)
+        if serving := next((release for release in older if release.image == serving_image), None):
+            source = f"the ready pods of {now.workload}"
+            return Live(
+                _reference(serving, known), source, moving_to=_reference(stuck, known), stuck_reason=workload_reason
+            )
     if runs and runs != now.image:
         other = next((one for one in known if one.image == runs), None)
         source = f"{now.workload}, which runs {runs}, while Helm's revision {now.number} has {now.image}"
-        return Live(_reference(other, known) if other else "", source)
-    return Live(_reference(now, known), f"Helm's revision {now.number}", moving_to=coming)
+        return Live(_reference(other, known) if other else "", source, moving_to=coming, stuck_reason=reason)
+    return Live(_reference(now, known), f"Helm's revision {now.number}", moving_to=coming, stuck_reason=reason)
 
 
 def pinned(access: Access) -> Pinned | None:
@@ -326,11 +339,28 @@ def _workloads(access: Access, place: Place, one: Release) -> list[Place]:
 
 def _image_of(access: Access, place: Place, one: Release) -> str:
     """Return the image that the release's main workload runs in truth; empty where there is none to ask."""
-    main = next((found for found in _workloads(access, place, one) if str(found) == one.workload), None)
-    if main is None:
-        return ""
-    found = workloads.read(access, main)
-    return images.main_image(found.template, main.name)
+    workload = _main_workload(access, place, one)
+    return images.main_image(workload.template, workload.place.name) if workload else ""
+
+
+def _rollout_of(access: Access, place: Place, release: Release) -> tuple[str, str, str]:
+    """Return the main workload's desired image, its serving image and, if its rollout is stuck, the reason."""
+    workload = _main_workload(access, place, release)
+    if workload is None:
+        return "", "", ""
+    desired_image = images.main_image(workload.template, workload.place.name)
+    if not rollout.numbers(workload).done:
+        history = revisions.revisions(access, workload)
+        state = hosted.live_revision(access, workload, history)
+        if state.stuck_reason:
+            serving = revisions.called(state.reference, history)
+            return desired_image, images.main_image(serving.template, workload.place.name), state.stuck_reason
+    return desired_image, desired_image, ""
+
+
+def _main_workload(access: Access, place: Place, release: Release) -> workloads.Workload | None:
+    main = next((each for each in _workloads(access, place, release) if str(each) == release.workload), None)
+    return workloads.read(access, main) if main else None
 
 
 def _number(one: Release) -> int:

@@ -8,6 +8,7 @@ from apps.providers.base import Access
 from apps.providers.hosting import HostedDeployment, HostedDeployments, Live, Pinned
 from apps.providers.kubernetes import argo_rollouts, gitops, images, revisions
 from apps.providers.kubernetes.revisions import Revision
+from apps.providers.kubernetes.stuck_rollouts import stuck_reason
 from apps.providers.kubernetes.workloads import Workload, workload
 
 
@@ -29,7 +30,11 @@ def live(access: Access) -> Live:
     Argo Rollouts directs the requests. Where no pod is ready, the workload's own template says what is to serve.
     """
     found = workload(access)
-    known = revisions.revisions(access, found)
+    return live_revision(access, found, revisions.revisions(access, found))
+
+
+def live_revision(access: Access, found: Workload, known: Sequence[Revision]) -> Live:
+    """Return the serving and desired revisions of one workload. Raises ProviderError."""
     now = revisions.current(found, known)
     coming = now.reference if now else ""
     serving = _serving(found, known)
@@ -42,8 +47,8 @@ def live(access: Access) -> Live:
         return Live(coming, source)
     others = [one for one in known if one is not now and one.reference in serving]
     older = max(others, key=lambda one: (serving[one.reference], max(one.numbers)))
-    stands = found.paused or argo_rollouts.is_aborted(found)
-    return Live(older.reference, source, moving_to="" if stands else coming, shares=_shares(serving))
+    reason = stuck_reason(access, found, now) if now else ""
+    return Live(older.reference, source, moving_to=coming, shares=_shares(serving), stuck_reason=reason)
 
 
 def pinned(access: Access) -> Pinned | None:

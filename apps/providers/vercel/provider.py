@@ -150,7 +150,8 @@ class Vercel(Provider):
     def live_and_pinned(self, access: Access) -> tuple[Live, Pinned | None]:
         """Return both, out of one look at the project. Raises ProviderError."""
         now = production_state.production(access)
-        return replace(now.live, shares=rolling_release.shares(access), by_hand=now.by_hand), now.pinned
+        canary, shares = rolling_release.canary_and_shares(access)
+        return replace(now.live, moving_to=now.live.moving_to or canary, shares=shares, by_hand=now.by_hand), now.pinned
 
     def variables(self, access: Access, key: bytes, deployment: str = "") -> Sequence[Variable]:
         """Return production's variables now, or those of a deployment, by name. Raises ProviderError."""

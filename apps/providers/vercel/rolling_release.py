@@ -48,14 +48,14 @@ def finish(access: Access, sending: Sending, deployment: str) -> Outcome:
     return Outcome(OutcomeKind.SUCCEEDED, f"Vercel gives everybody {deployment}.", status=answer.status)
 
 
-def shares(access: Access) -> dict[str, float]:
-    """Return the share of each deployment in percent; empty while no rolling release is under way.
+def canary_and_shares(access: Access) -> tuple[str, dict[str, float]]:
+    """Return the canary deployment and each deployment's traffic in percent; both empty without a rolling release.
 
     Where Vercel does not tell, nothing is known, and that is no error.
     """
     try:
         release = active(access)
     except ProviderError:
-        return {}
+        return "", {}
     old, new, share = protocol.id_of(dig(release, "currentDeployment")), brought(release), percent(release)
-    return {old: 100 - share, new: share} if old and new and share else {}
+    return new, {old: 100 - share, new: share} if old and new and share else {}

@@ -110,9 +110,10 @@ def answers_from(kept: Mapping[str, Any]) -> Answers:
 
 def _rollbacks(incident: Incident, target: Deployment, fitting: list[Published]) -> list[Offer]:
     taken, names = have_taken(incident.environment_id), role_names(incident.organisation_id)
-    fit = Verdict(target.version, migrated_since(target, incident.environment.live))
+    source = incident.environment.rollback_source(target)
+    fit = Verdict(target.version, migrated_since(target, source))
     back = [one for one in fitting if one.definition.kind == Kind.ROLLBACK]
-    gone = taken_back(incident.environment.live, target)
+    gone = taken_back(source, target)
     asked = [(one.definition, one.number, _usual_inputs(one.definition)) for one in back]
     rulings = expected_each(incident, asked, gone)
     return [

@@ -116,9 +116,9 @@ def _of_the_day(incident: Incident, kind: str) -> Rollback | None:
 
 
 def _live_at(incident: Incident) -> Deployment | None:
-    """Return what was live when the incident was declared; of one that is open, what is live now."""
+    """Return what was live when the incident was declared; of one that is open, what a rollback would replace."""
     if incident.resolved_at is None:
-        return incident.environment.live
+        return incident.environment.rollback_source()
     rows = incident.environment.deployments.filter(deployed_at__lte=incident.declared_at)
     return rows.order_by("-deployed_at").first()
 

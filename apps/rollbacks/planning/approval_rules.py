@@ -79,7 +79,7 @@ def expected_each(
     incident: Incident, asked: Sequence[tuple[Definition, int, Mapping[str, Any]]], gone: TakenBack | None = None
 ) -> list[Ruling]:
     """Return the same for several playbooks, each with its revision and inputs; two queries for them all."""
-    gone = gone or taken_back(incident.environment.live)
+    gone = gone or taken_back(incident.environment.rollback_source())
     reached = roles_in_production(incident.environment)
     return rules_in(incident.organisation_id, [_start(incident, gone, reached, *one) for one in asked])
 
@@ -88,7 +88,7 @@ def _start(
     incident: Incident, gone: TakenBack, reached: frozenset[str], definition: Definition, revision: int,
     inputs: Mapping[str, Any],
 ) -> tuple[Situation, Own]:  # fmt: skip
-    definition = narrowed(definition, facts_of(incident, incident.environment.live, inputs, gone=gone))
+    definition = narrowed(definition, facts_of(incident, incident.environment.rollback_source(), inputs, gone=gone))
     lost = gone.losses if definition.kind == "rollback" else ()
     in_production = will_change(definition, installed(), reached)
     situation = Situation(

@@ -56,5 +56,7 @@ def warnings_about(environment: Environment, target: Deployment, kind: str, reas
         told.append(f"{host.host} does not offer {target.version} for a rollback and may refuse it.")
     if host and hosted and hosted.expires_at and hosted.expires_at - timezone.now() < SOON:
         told.append(f"{host.host} deletes {target.version} on {hosted.expires_at:%-d %b at %H:%M} UTC.")
+    if stuck := environment.stuck_release:
+        told.append(f"The rollout of {stuck.version} is stuck. {environment.stuck_reason}")
     told += [f"What is live is in doubt. {doubt}" for doubt in state(environment).doubts]
     return [{"level": "warning", "text": text} for text in told if text]

@@ -78,7 +78,11 @@ def _changed(request: Request, one: Rollback, read: str, *, status: int = 409) -
 def _production(one: Rollback) -> dict[str, Any]:
     live, planned = one.environment.live, one.previous
     fact = f"Live now is {live.version if live else 'nothing that is registered'}."
-    text = f"The plan was made while {planned.version if planned else 'nothing'} was live."
+    if desired := one.environment.desired:
+        fact += f" The rollout of {desired.version} is incomplete."
+    text = (
+        f"The plan was made to replace {planned.version}." if planned else "The plan was made while nothing was live."
+    )
     return {"sentences": [{"fact": fact, "text": text}], "lines": []}
 
 

@@ -87,5 +87,5 @@ def _onward(advised: Advised, way: str, playbook: str) -> str:
 
 
 def _has_newer(environment: Environment) -> bool:
-    live = environment.live
+    live = environment.rollback_source()
     return live is not None and environment.deployments.filter(deployed_at__gt=live.deployed_at).exists()

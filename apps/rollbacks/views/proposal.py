@@ -111,10 +111,13 @@ def _context(request: Request, incident: Incident, chosen: tuple[Playbook, Defin
     kind = str(chosen[1].kind) if chosen else request.GET.get("kind", "rollback")
     known = candidates.known_good(incident.environment, incident.started_at if kind == "rollback" else None)
     keeps_release = chosen is not None and chosen[1].keeps_release
-    offered = [] if keeps_release else [target for target in known if not target.is_live]
+    environment = incident.environment
+    can_undo_rollout = kind == "rollback" and environment.desired_id not in (None, environment.live_id)
+    offered = [] if keeps_release else [target for target in known if can_undo_rollout or not target.is_live]
     wanted = request.POST.get("target") or _best(offered, incident, kind)
     target = next((one.deployment for one in offered if str(one.deployment.pk) == wanted), None)
-    gone = taken_back(incident.environment.live, target)
+    source = environment.rollback_source(target) if kind == "rollback" and not keeps_release else environment.live
+    gone = taken_back(source, target)
     fits = {}
     if chosen and kind == "rollback":
         fits = _fits(offered, incident, chosen[1], _filled_in(chosen[1], request))
@@ -136,7 +139,7 @@ def _context(request: Request, incident: Incident, chosen: tuple[Playbook, Defin
         "agreement": _agreement(*chosen, incident, request, gone) if chosen else None,
         "other": _other(incident),
         "ahead": ahead(Rollback(environment=incident.environment), timezone.now()),
-        "window": window_of(incident.environment.live) if kind == "rollback" else None,
+        "window": window_of(environment.live) if kind == "rollback" else None,
         "taken": _in_the_way(chosen[1], incident, request) if chosen else [],
     }
 
@@ -153,7 +156,7 @@ def _facts(
     incident: Incident, inputs: dict[str, Any], since: Sequence[Migrated] | None, gone: TakenBack | None = None
 ) -> dict[str, Any]:
     migrations = None if since is None else [vars(one) for one in since]
-    return facts_of(incident, incident.environment.live, inputs, migrations, gone)
+    return facts_of(incident, incident.environment.rollback_source(), inputs, migrations, gone)
 
 
 def _fits(
@@ -161,7 +164,7 @@ def _fits(
 ) -> dict[str, Verdict]:
     """Return for each target whether its code fits today's database, as far as this playbook can make it fit."""
     found = {}
-    migrated = migrated_since_each([target.deployment for target in offered], incident.environment.live)
+    migrated = migrated_since_each([target.deployment for target in offered], incident.environment.rollback_source())
     for target in offered:
         since = migrated[target.deployment.pk]
         belonging, _ = fitted(definition, _facts(incident, inputs, since))
@@ -175,7 +178,7 @@ def _best(offered: list[candidates.Target], incident: Incident, kind: str) -> st
     live = incident.environment.live
     for target in offered:
         newer = live is None or target.deployment.deployed_at > live.deployed_at
-        fit = target.deployment.good is not False and not target.deployment.taken_back_by
+        fit = target.deployment.good is not False and not target.deployment.taken_back_by and not target.is_stuck
         if target.known_good if kind == "rollback" else newer and fit:
             return str(target.deployment.pk)
     return ""

@@ -128,14 +128,19 @@ def _of_the_plan(
         "plan_stages": wording.stages(plan),
         "takes": takes(steps),
         "findings": [{**found, "level": FINDINGS.get(found["level"], "unknown")} for found in rollback.plan.findings],
-        "stale": rollback.state == "awaiting_approval" and rollback.environment.live_id != rollback.previous_id,
+        "stale": rollback.state == "awaiting_approval" and rollback.is_stale_in(rollback.environment),
     }
 
 
 def _from(rollback: Rollback, *, moves: bool, stays: bool) -> str:
     if not moves:
         return "Stays live" if stays else "Live when this was planned"
-    return "From, live now" if rollback.approved_at is None else "From"
+    if rollback.approved_at is not None:
+        return "From"
+    environment = rollback.environment
+    if environment.desired_id and environment.desired_id == rollback.previous_id:
+        return "From, rollout stuck" if environment.stuck_reason else "From, rolling out"
+    return "From, live now"
 
 
 def _failing(seen: Picture) -> dict[str, str]:

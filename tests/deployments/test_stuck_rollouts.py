@@ -1,0 +1,60 @@
+"""Suspects and rollback targets while a rollout is stuck."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.accounts.models import Organisation
+from apps.deployments import overview
+from apps.deployments.models import Environment
+from apps.deployments.production.host import HostSays
+from apps.deployments.production.witnesses import believe_host
+from apps.deployments.targets.candidates import resolve_target, suspects
+from apps.providers.hosting import Live
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+
+
+@pytest.fixture
+def environment(mavericks: Organisation) -> Environment:
+    """Three releases marked as good, of which the second is live."""
+    environment = EnvironmentFactory(service=ServiceFactory(organisation=mavericks))
+    for reference, hours_ago in (("1", 72), ("2", 48), ("3", 1)):
+        DeploymentFactory(
+            environment=environment, reference=reference, version=f"v{reference}", hours_ago=hours_ago, good=True
+        )
+    environment.live = environment.deployments.get(reference="2")
+    environment.save(update_fields=["live"])
+    return environment
+
+
+def observe(environment: Environment, serving: str, stuck: str) -> Environment:
+    """Report a stuck rollout as the host would."""
+    live = Live(serving, "the test", moving_to=stuck, stuck_reason="It crashes.")
+    return believe_host(environment, HostSays("Kubernetes", timezone.now(), live=live))
+
+
+@pytest.mark.parametrize(("hours_ago", "suspect", "target"), [(0, "v3", "v2"), (3, "v2", "v1")])
+def test_stuck_upgrade_is_the_suspect_unless_it_began_after_the_incident(
+    environment: Environment, hours_ago: int, suspect: str, target: str
+) -> None:
+    environment = observe(environment, serving="2", stuck="3")
+    started_at = timezone.now() - timedelta(hours=hours_ago)
+    assert suspects(environment, started_at)[0].deployment.version == suspect
+    default = resolve_target(environment, None, started_at, ask=False)
+    assert default.version == target
+    assert environment.rollback_source(default).version == "v3"
+
+
+def test_stuck_rollback_makes_neither_release_the_default_target(environment: Environment) -> None:
+    environment = observe(environment, serving="3", stuck="2")
+    default = resolve_target(environment, None, timezone.now(), ask=False)
+    assert (default.version, environment.rollback_source(default).version) == ("v1", "v3")
+
+
+def test_overview_offers_the_serving_release(environment: Environment) -> None:
+    observe(environment, serving="2", stuck="3")
+    (line,) = overview.in_production(Environment.objects.filter(pk=environment.pk))
+    assert line.way_back.version == "v2"

@@ -1,0 +1,213 @@
+"""A rollout that never completes is rolled back to the release that still serves, through a proposal."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+
+import pytest
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.deployments import lifecycle
+from apps.deployments.models import Deployment, Environment
+from apps.deployments.production import host_watch
+from apps.deployments.releases.gate import gate
+from apps.deployments.targets.candidates import resolve_target
+from apps.incidents.models import Incident
+from apps.incidents.page.situation import suspects_of, way_back
+from apps.playbooks.shipped import FOLDER
+from apps.rollbacks.lifecycle import is_stale
+from apps.rollbacks.models import Rollback
+from apps.timeline.answers import Unacceptable
+from apps.timeline.log import SYSTEM
+from apps.timeline.models import Event
+from tests.accounts.conftest import sign_in
+from tests.instance.watching import eventually
+from tests.providers.cluster.conftest import BAD, GOOD, Shop
+from tests.providers.cluster.kubelet import MERGE
+from tests.providers.cluster.test_argo_rollouts import Controller, rollouts
+from tests.providers.cluster.test_helm import helm, released
+from tests.providers.conftest import Serve
+from tests.providers.factories import ConnectionFactory
+from tests.providers.raw import Seen, answer
+from tests.rollbacks.conftest import Stage, stage
+
+__all__ = ["released", "rollouts", "stage"]
+
+CRASHING, STARTING = "registry.example/shop/web:2.32.0", "registry.example/shop/web:2.33.0"
+PLAYBOOK = (
+    (FOLDER / "instant-rollback.yaml")
+    .read_text()
+    .replace("any_of: [incident-commander, technical-lead]", "all_of: [founder, client-success-lead]")
+)
+
+
+@pytest.fixture(autouse=True)
+def _broken_images(shop: Shop) -> Iterator[None]:
+    shop.machines.broken[CRASHING] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
+    shop.machines.broken[STARTING] = ("ContainerCreating", "")
+    yield
+    del shop.machines.broken[CRASHING], shop.machines.broken[STARTING]
+
+
+def connect(stage: Stage, shop: Shop, serve: Serve) -> Deployment:
+    """Host the environment in the cluster, and return the serving release, marked as good."""
+
+    def report_version(request: Seen, connection: socket.socket) -> None:
+        reference = shop.provider.live(shop.access).reference
+        versions = {each.reference: each.version for each in shop.provider.deployments(shop.access).found}
+        answer(200, {"version": versions[reference]})(request, connection)
+
+    connection = ConnectionFactory(
+        organisation=stage.organisation,
+        provider="kubernetes",
+        base_url=shop.access.base_url,
+        settings=shop.access.settings,
+        credentials=shop.access.credentials,
+    )
+    lifecycle.change_environment(
+        stage.environment,
+        by=SYSTEM,
+        public_url=serve(report_version).url,
+        serving={"path": "/", "json": "version"},
+        connections={"hosting": connection},
+    )
+    stage.waits = True
+    stage.bad.version = "v0"  # the stage's own release must not share a version with the cluster's
+    stage.bad.save()
+    serving = eventually(lambda: (live := poll(stage).live) != stage.bad and live, within=30, what="the live release")
+    Incident.objects.filter(pk=stage.incident.pk).update(started_at=timezone.now())
+    return lifecycle.mark_good(serving, by=stage.rae, reason="It works")
+
+
+def poll(stage: Stage) -> Environment:
+    """Read the host as the worker does."""
+    Environment.objects.update(look_at=None)
+    host_watch.look_due()
+    stage.incident.refresh_from_db()
+    return stage.incident.environment
+
+
+def wait_until_stuck(stage: Stage) -> Deployment:
+    """Return the stuck release, once it is the incident's first suspect."""
+
+    def suspect() -> Deployment | None:
+        serving = poll(stage).live
+        first = suspects_of(stage.incident)[0].deployment
+        return first if first.version == "2.32.0" and first != serving else None
+
+    return eventually(suspect, within=30, what="the stuck release as the suspect")
+
+
+def propose_default(stage: Stage, good: Deployment, stuck: Deployment) -> Rollback:
+    """Propose a rollback to the default target, which must be the serving release."""
+    incident = stage.incident
+    assert incident.environment.live == good
+    assert resolve_target(incident.environment, None, before=incident.started_at) == good
+    assert way_back(incident, stuck).deployment == good
+    rollback = stage.propose(PLAYBOOK, target=good)
+    assert rollback.previous == stuck
+    return rollback
+
+
+def assert_rolled_back(stage: Stage, run: Rollback, good: Deployment, stuck: Deployment) -> None:
+    """Check that the stuck release counts as rolled back, and the good one does not."""
+    assert run.state == "succeeded", [(step.name, step.state, step.message) for step in run.steps.all()]
+    environment = poll(stage)
+    assert (environment.live, environment.desired, environment.stuck_reason) == (good, None, "")
+    good.refresh_from_db()
+    stuck.refresh_from_db()
+    assert stuck.taken_back_by.startswith(run.reference)
+    assert not good.taken_back_by
+    assert not gate(environment.service, environment, stuck.version).passes
+    assert gate(environment.service, environment, good.version).passes
+    assert Event.objects.filter(kind="deployment.rollout_stuck", incident_id=stage.incident.pk).count() == 1
+    assert Event.objects.filter(kind="deployment.went_live", subject_id=str(good.pk)).count() == 1
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
+def test_crash_looping_release_is_rolled_back(stage: Stage, shop: Shop, serve: Serve, kind: str) -> None:
+    shop.deploy(GOOD, BAD, kind=kind)
+    good = connect(stage, shop, serve)
+    shop.kubectl("set", "image", f"{kind.lower()}/web", f"web={CRASHING}")
+    stuck = wait_until_stuck(stage)
+    rollback = propose_default(stage, good, stuck)
+
+    client = sign_in(stage.rae)
+    service_page = client.get(reverse("deployments:service", args=[stage.environment.service.slug]))
+    assert f'data-stuck="{stuck.pk}"' in service_page.text
+    assert "CrashLoopBackOff" in client.get(stage.incident.get_absolute_url()).text
+    form = client.get(reverse("rollbacks:new"), {"incident": stage.incident.pk})
+    assert form.context["wanted"] == str(good.pk)
+    assert not client.get(reverse("rollbacks:detail", args=[rollback.pk])).context["stale"]
+
+    run = stage.run(stage.approve(rollback))
+    assert shop.image() == BAD
+    assert_rolled_back(stage, run, good, stuck)
+
+
+@pytest.mark.parametrize("wait", [False, True])
+def test_crash_looping_helm_upgrade_is_rolled_back(stage: Stage, released: Shop, serve: Serve, wait: bool) -> None:
+    shop = released
+    good = connect(stage, shop, serve)
+    upgrade = ("upgrade", "shop", shop.chart, "--set=tag=2.32.0")
+    if wait:
+        with pytest.raises(AssertionError, match="UPGRADE FAILED"):
+            helm(shop, *upgrade, "--wait", "--timeout=2s")
+    else:
+        helm(shop, *upgrade)
+    stuck = wait_until_stuck(stage)
+    run = stage.run(stage.approve(propose_default(stage, good, stuck)))
+    assert shop.cluster.ask("GET", shop.path(name="web"))["spec"]["template"]["spec"]["containers"][0]["image"] == BAD
+    assert_rolled_back(stage, run, good, stuck)
+
+
+def test_aborted_argo_rollout_is_rolled_back(stage: Stage, shop: Shop, serve: Serve, rollouts: None) -> None:
+    argo = Controller(shop)
+    good = connect(stage, shop, serve)
+    argo.release(CRASHING.replace("shop", "canary"), share=20)
+    assert poll(stage).stuck_release is None, "a canary at a planned pause is not stuck"
+    weights = {"canary": {"weight": 0}, "stable": {"weight": 100}}
+    aborted = {"abort": True, "phase": "Degraded", "canary": {"weights": weights}}
+    shop.cluster.ask("PATCH", f"{argo.home}/web/status", {"status": aborted}, MERGE)
+    stuck = wait_until_stuck(stage)
+
+    def image() -> str:
+        return str(argo.read()["spec"]["template"]["spec"]["containers"][0]["image"])
+
+    run = stage.run(stage.approve(propose_default(stage, good, stuck)), until=lambda _: image() == GOOD)
+    argo.notice()
+    poll(stage)  # the watcher sees the result before the run does
+    assert_rolled_back(stage, stage.run(run), good, stuck)
+
+
+def test_healthy_rollout_is_not_stuck_but_can_be_undone(stage: Stage, shop: Shop, serve: Serve) -> None:
+    shop.deploy(GOOD, BAD)
+    good = connect(stage, shop, serve)
+    with pytest.raises(Unacceptable) as refusal:
+        stage.propose(PLAYBOOK, target=good)
+    assert refusal.value.extra["field"] == "target"
+    shop.kubectl("set", "image", "deployment/web", f"web={STARTING}")
+    eventually(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), within=30, what="the starting pod")
+    environment = poll(stage)
+    assert (environment.live, environment.desired.version, environment.stuck_release) == (good, "2.33.0", None)
+    assert environment.desired not in [suspect.deployment for suspect in suspects_of(stage.incident)]
+    assert way_back(stage.incident).deployment != good
+
+    run = stage.run(stage.approve(stage.propose(PLAYBOOK + "\n# again\n", target=good)))
+    assert (run.state, run.previous, shop.image()) == ("succeeded", environment.desired, BAD)
+
+
+def test_manual_undo_makes_the_plan_stale(stage: Stage, shop: Shop, serve: Serve) -> None:
+    shop.deploy(GOOD, BAD)
+    good = connect(stage, shop, serve)
+    shop.kubectl("set", "image", "deployment/web", f"web={CRASHING}")
+    stuck = wait_until_stuck(stage)
+    rollback = propose_default(stage, good, stuck)
+    shop.kubectl("rollout", "undo", "deployment/web")
+    shop.settled()
+    assert poll(stage).stuck_release is None
+    assert is_stale(rollback)
+    stuck.refresh_from_db()
+    assert stuck.taken_back_by
