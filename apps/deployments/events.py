@@ -29,8 +29,8 @@ LIVE_AFTER_RUN = kind(
     "{version} is live in {service} {environment}, says {witness}; before it was {previous}. "
     "{rollback} may have done it.",
 )
-ROLLOUT_STUCK = kind(
-    "deployment.rollout_stuck", "The rollout of {version} to {service} {environment} is stuck. {reason}"
+ROLLOUT_STALLED = kind(
+    "deployment.rollout_stalled", "The rollout of {version} to {service} {environment} is stuck. {reason}"
 )
 HELD = kind(
     "environment.held",

@@ -230,6 +230,7 @@ def test_both_colours_stand_beside_what_is_live_with_their_shares(
         ({"addresses": {"app": "v2", "api": "v1"}}, [("blue", "v1", None), ("green", "v2", None)]),
         ({"addresses": {"app": "v1", "api": "v1"}}, [("blue", "v1", 100), ("green", "v2", 0)]),
         ({"shares": {"v1": 90, "unknown": 10}}, []),
+        ({"moving_to": "v2", "stuck_reason": "It crashes."}, []),
     ],
 )
 def test_who_takes_what(said: dict[str, Any], shares: list[tuple[str, str, float | None]]) -> None:

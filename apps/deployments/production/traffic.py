@@ -41,7 +41,7 @@ def colours(live: Deployment | None, newest_first: Sequence[Deployment], said: M
     shares: dict[str, float | None] = dict(said.get("shares") or {})
     if not shares and len(set(addresses.values())) > 1:
         shares = dict.fromkeys(addresses.values())
-    if not shares and live is not None:
+    if not shares and live is not None and not said.get("stuck_reason"):  # a stuck release is no standby
         beside = _standing_by(live, newest_first)
         shares = {live.reference: 100, beside.reference: 0} if beside else {}
     if len(shares) != len(COLOURS) or not set(shares) <= set(known):

@@ -107,7 +107,7 @@ def _save_rollout(
         environment.save(update_fields=["desired", "stuck_reason"])
     if desired and stuck_reason and desired != was_stuck:
         incident = _cause_of(environment, desired).incident
-        record(events.ROLLOUT_STUCK, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names_of(desired))
+        record(events.ROLLOUT_STALLED, desired, by=SYSTEM, incident=incident, reason=stuck_reason, **names_of(desired))
 
 
 def _record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
+from typing import Any
 
 from apps.providers.base import (
     Access,
@@ -32,6 +33,7 @@ from apps.providers.kubernetes import (
     helm_records,
     hosted,
     images,
+    leftovers,
     manifests,
     outcomes,
     revisions,
@@ -41,7 +43,8 @@ from apps.providers.kubernetes import (
 from apps.providers.kubernetes.action_kind import Way
 from apps.providers.kubernetes.actions import DELETES, ROLLBACK, UNDO_DELETES
 from apps.providers.kubernetes.helm_records import DEPLOYED, FAILED, PENDING, SUPERSEDED, Release
-from apps.providers.kubernetes.workloads import Place, place_of
+from apps.providers.kubernetes.rollback import NOTICED_SECONDS
+from apps.providers.kubernetes.workloads import STATEFUL_SET, Place, place_of
 
 ROLLBACK_HOOKS = ("pre-rollback", "post-rollback")
 Deed = tuple[Callable[[manifests.Body], Outcome | None], manifests.Body]
@@ -363,13 +366,54 @@ def _main_workload(access: Access, place: Place, release: Release) -> workloads.
     return workloads.read(access, main) if main else None
 
 
+def _observe_with_pods(access: Access, call: Call, sending: Sending | None = None) -> Observation:
+    """Like `observe`, but the step is not done while a broken pod blocks one of the release's StatefulSets."""
+    observation = observe(access, call, sending)
+    if observation.seen is not Seen.DESIRED or not _blocked_statefulsets(access, call):
+        return observation
+    summary = f"{observation.summary} A StatefulSet waits for a broken pod."
+    return replace(observation, seen=Seen.OTHER, summary=summary, under_way=True)
+
+
+def _apply_with_pods(access: Access, call: Call, sending: Sending) -> Outcome:
+    """Like `apply`, then delete the broken pods that a StatefulSet would wait for indefinitely.
+
+    That takes a second attempt: a pod deleted before the controller sees the new template is recreated as it was.
+    """
+    if observe(access, call).seen is Seen.DESIRED and (blocked := _blocked_statefulsets(access, call)):
+        return outcomes.in_turn(*(partial(leftovers.end, access, sending, *statefulset) for statefulset in blocked))
+    outcome = apply(access, call, sending)
+    try:
+        if outcome.kind is not OutcomeKind.SUCCEEDED or not _blocked_statefulsets(access, call):
+            return outcome
+        message = f"{outcome.message} A StatefulSet waits for a broken pod, which the next attempt deletes."
+    except ProviderError as error:  # the release has changed by now, so this must not count as "nothing was sent"
+        message = f"{outcome.message} Its pods could not be read: {error}"
+    return replace(
+        outcome, kind=OutcomeKind.RETRY_LATER, message=message, retry_after_seconds=NOTICED_SECONDS, retryable=True
+    )
+
+
+def _blocked_statefulsets(access: Access, call: Call) -> list[tuple[workloads.Workload, list[Any]]]:
+    """Return the target's StatefulSets that wait for broken pods of another revision, each with those pods."""
+    place = place_of(access)
+    target = _wanted(call, helm_records.history(access, place))
+    blocked = []
+    for statefulset in (each for each in _workloads(access, place, target) if each.kind is STATEFUL_SET):
+        workload = workloads.read(access, statefulset)
+        desired = revisions.current(workload, revisions.revisions(access, workload))
+        if desired and (pods := leftovers.in_the_way(access, workload, desired)):
+            blocked.append((workload, pods))
+    return blocked
+
+
 def _number(one: Release) -> int:
     return one.number
 
 
 WAY = Way(
-    observe,
-    apply,
+    _observe_with_pods,
+    _apply_with_pods,
     verify,
     stays=("What charts never contain: data in databases, queues and volumes.", "Hooks of the chart are not run."),
     settle=settle,

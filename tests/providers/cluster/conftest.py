@@ -59,6 +59,12 @@ def argo(cluster: Cluster) -> str:
     return APPLICATIONS
 
 
+@pytest.fixture(scope="session")
+def rollouts(cluster: Cluster) -> None:
+    """The kind of object that Argo Rollouts brings."""
+    cluster.define("rollouts", "Rollout")
+
+
 @dataclass
 class Shop:
     """A namespace of its own, and the access to a workload in it."""

@@ -9,20 +9,11 @@ import hashlib
 from dataclasses import replace
 from typing import Any
 
-import pytest
-
 from apps.providers.base import Call, OutcomeKind, Proof, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop, workload
-from tests.providers.cluster.control_plane import Cluster
 from tests.providers.cluster.kubelet import MERGE
 
 NUMBER, HASH = "rollout.argoproj.io/revision", "rollouts-pod-template-hash"
-
-
-@pytest.fixture(scope="session")
-def rollouts(cluster: Cluster) -> None:
-    """The kind of object that Argo Rollouts brings."""
-    cluster.define("rollouts", "Rollout")
 
 
 class Controller:

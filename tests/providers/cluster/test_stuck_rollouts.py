@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from django.urls import reverse
@@ -26,14 +27,14 @@ from tests.accounts.conftest import sign_in
 from tests.instance.watching import eventually
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 from tests.providers.cluster.kubelet import MERGE
-from tests.providers.cluster.test_argo_rollouts import Controller, rollouts
+from tests.providers.cluster.test_argo_rollouts import Controller
 from tests.providers.cluster.test_helm import helm, released
 from tests.providers.conftest import Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import Seen, answer
 from tests.rollbacks.conftest import Stage, stage
 
-__all__ = ["released", "rollouts", "stage"]
+__all__ = ["released", "stage"]
 
 CRASHING, STARTING = "registry.example/shop/web:2.32.0", "registry.example/shop/web:2.33.0"
 PLAYBOOK = (
@@ -122,7 +123,7 @@ def assert_rolled_back(stage: Stage, run: Rollback, good: Deployment, stuck: Dep
     assert not good.taken_back_by
     assert not gate(environment.service, environment, stuck.version).passes
     assert gate(environment.service, environment, good.version).passes
-    assert Event.objects.filter(kind="deployment.rollout_stuck", incident_id=stage.incident.pk).count() == 1
+    assert Event.objects.filter(kind="deployment.rollout_stalled", incident_id=stage.incident.pk).count() == 1
     assert Event.objects.filter(kind="deployment.went_live", subject_id=str(good.pk)).count() == 1
 
 
@@ -160,6 +161,20 @@ def test_crash_looping_helm_upgrade_is_rolled_back(stage: Stage, released: Shop,
     stuck = wait_until_stuck(stage)
     run = stage.run(stage.approve(propose_default(stage, good, stuck)))
     assert shop.cluster.ask("GET", shop.path(name="web"))["spec"]["template"]["spec"]["containers"][0]["image"] == BAD
+    assert_rolled_back(stage, run, good, stuck)
+
+
+def test_crash_looping_statefulset_of_a_helm_release_is_rolled_back(stage: Stage, released: Shop, serve: Serve) -> None:
+    shop, template = released, Path(released.chart, "templates/web.yaml")
+    template.write_text(
+        template.read_text().replace("Deployment", "StatefulSet").replace("\nspec:", "\nspec:\n  replicas: 2")
+    )
+    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.1")
+    shop.kubectl("rollout", "status", "statefulset/web", "--timeout=30s")
+    good = connect(stage, shop, serve)
+    helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.32.0")
+    stuck = wait_until_stuck(stage)
+    run = stage.run(stage.approve(propose_default(stage, good, stuck)))
     assert_rolled_back(stage, run, good, stuck)
 
 
