@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from apps.accounts.models import Organisation
+from apps.demo import practice_environment
 from apps.demo.world import Team
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
@@ -48,9 +49,12 @@ def ask_what_we_may(team: Team) -> None:
 
 def bring_up_to_date(team: Team, organisation: Organisation, about: Mapping[str, Any]) -> None:
     """Follow the simulators to their new addresses, and connect what an older demo did not have."""
-    for connection in Connection.objects.filter(organisation=organisation):
-        if connection.provider in about and connection.base_url != about[connection.provider]["base_url"]:
-            old, new = connection.base_url, about[connection.provider]["base_url"]
+    staging_only = set(practice_environment.staging_only_connections(organisation))
+    for connection in Connection.objects.filter(organisation=organisation, provider__in=list(about)):
+        old, new = connection.base_url, about[connection.provider]["base_url"]
+        if connection in staging_only:
+            new = practice_environment.base_url(connection.provider, about)
+        if old != new:
             connection.settings = {name: new if value == old else value for name, value in connection.settings.items()}
             connection.base_url = new
             connection.save(update_fields=["base_url", "settings"])

@@ -6,10 +6,12 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from django.db.models import QuerySet
+
 from apps.accounts.models import Organisation
 from apps.demo.world import Team
 from apps.deployments import lifecycle
-from apps.deployments.models import Environment
+from apps.deployments.models import Environment, EnvironmentConnection
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
@@ -53,8 +55,25 @@ def make_staging(
     return environment
 
 
+def base_url(slug: str, about: Mapping[str, Any]) -> str:
+    """Return the base URL of staging's connection to a simulator.
+
+    An `http` connection can change anything under its base URL, so staging's must not overlap production's.
+    """
+    url: str = about[slug]["base_url"]
+    return f"{url}.{STAGING}" if slug == "http" else url
+
+
+def staging_only_connections(organisation: Organisation) -> QuerySet[Connection]:
+    """Return the connections that the staging environment uses and production does not."""
+    uses = EnvironmentConnection.objects.filter(organisation=organisation)
+    return Connection.objects.filter(pk__in=uses.filter(environment__name=STAGING).values("connection")).exclude(
+        pk__in=uses.filter(environment__kind="production").values("connection")
+    )
+
+
 def _connect(organisation: Organisation, slug: str, said: Mapping[str, Any], about: Mapping[str, Any]) -> Connection:
     return connections.connect(
         organisation, by=SYSTEM, name=f"{registry.provider(slug).name} for practice", provider=slug,
-        base_url=about[slug]["base_url"], settings=said["settings"], credentials=said["credentials"],
+        base_url=base_url(slug, about), settings=said["settings"], credentials=said["credentials"],
     )  # fmt: skip

@@ -27,9 +27,12 @@ from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.deployments.production import host_watch
 from apps.deployments.targets.candidates import resolve_target
+from apps.drills import lifecycle as drills
+from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import shipped
+from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
 from apps.rollbacks import lifecycle as run_lifecycle
 from apps.rollbacks import proposals
@@ -40,6 +43,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification import after_the_run
 from apps.timeline.clock import database_now
 from apps.timeline.log import SYSTEM
+from tests.playbooks.conftest import program
 from tests.rollbacks.library_runs import RUNS, Run, live
 from tests.rollbacks.passing_time import grow_older
 
@@ -208,6 +212,62 @@ def test_a_shipped_playbook_does_what_it_says(run: Run, world: Simulators, place
     assert str(environment.live) == live(world, run.project)  # the portal claims nothing that is not so
     assert rollback.stages.count() == len(json.loads(bytes(rollback.plan.canonical)).get("verification", []))
     assert proven_later(rollback, world) == []
+
+
+@pytest.fixture
+def staging(world: Simulators, db: None, quick_engine: None) -> Environment:
+    """Pulse's staging environment as the demo seeds it, with freshly reset simulators."""
+    world.reset()
+    practice_environment.join(world, TEAM["pulse"])
+    return Environment.objects.select_related("service").get(organisation__slug="pulse", name="staging")
+
+
+def start_chaos_drill(staging: Environment, leader: Person) -> Drill:
+    """Start the demo's drill through the API."""
+    body = {"playbook": "pulse-chaos-drill", "environment": str(staging.pk)}
+    response = program(leader).post("/api/v1/drills/practice", body, content_type="application/json")
+    assert response.status_code == 201, response.content
+    return Drill.objects.get(pk=response.json()["id"])
+
+
+def test_the_demo_drill_runs_on_staging_and_leaves_production_alone(world: Simulators, staging: Environment) -> None:
+    production_before = (live(world, "prj_pulse"), world.state("http")["flags"]["pulse"])
+    leader = who(staging.organisation, "incident-commander")
+    drill = start_chaos_drill(staging, leader)
+    playbook = drill.playbook
+    flags_mid_drill: dict[str, Any] = {}
+    run = Run(
+        playbook.slug,
+        "pulse",
+        lambda outside: live(outside, "prj_pulsestaging"),
+        "v1.2.2",
+        by_hand={
+            "Somebody notices by themselves": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])
+        },
+    )
+    target = resolve_target(staging, run.target, before=drill.incident.started_at)
+    rollback = proposals.propose(
+        *proposals.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
+    )
+    agree(rollback.question)
+    assert carry_out(rollback, run, world).state == "succeeded"
+    assert drills.close(drill, by=leader, outcome="worked", lessons="None").state == "held"
+
+    assert run.seen(world) == run.wanted
+    assert flags_mid_drill["pulsestaging"]["aiSummarization"] == {"enabled": False}
+    assert world.state("http")["flags"]["pulsestaging"]["aiSummarization"] == {"enabled": True}
+    assert flags_mid_drill["pulse"] == production_before[1]
+    assert (live(world, "prj_pulse"), world.state("http")["flags"]["pulse"]) == production_before
+
+
+@pytest.mark.parametrize("old_url", ["http://127.0.0.1:1/http.staging", None], ids=["new-port", "production-url"])
+def test_the_demo_drill_starts_after_a_restart(world: Simulators, staging: Environment, old_url: str | None) -> None:
+    flags = Connection.objects.filter(pk=staging.connections.get(role="flags").connection_id)
+    flags.update(base_url=old_url or world.address("http"))
+    seed.seed()
+    assert flags.get().base_url == f"{world.address('http')}.staging"
+    leader = who(staging.organisation, "incident-commander")
+    drills.call_off(start_chaos_drill(staging, leader), by=leader, reason="Only the start is tested")
 
 
 def test_every_shipped_playbook_is_carried_out_here() -> None:

@@ -39,8 +39,9 @@ class Front:
         request = _request(scope, body)
         slug = self.ports.get((scope.get("server") or ("", 0))[1], "")
         if not slug:
-            slug, request.path = _without_prefix(request.path)
-            request.address += f"/{slug}"
+            prefix, request.path = _without_prefix(request.path)
+            request.address += f"/{prefix}"
+            slug = prefix.partition(".")[0]  # `/http.staging` is a second base URL for the simulator at `/http`
         head = request.method == "HEAD"
         if slug in self.world.simulators:
             await self._serve(self.world.simulators[slug], request, receive, send)
