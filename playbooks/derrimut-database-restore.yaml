@@ -50,7 +50,7 @@ steps:
     turns_on: maintenance
   - name: Tell the team that it begins
     use: chat.post
-    with: {text: "Database restore in progress. ETA: 30 minutes. {rollback.url}"}
+    with: {text: "We are restoring the database and need about 30 minutes. {rollback.url}"}
     on_failure: continue
   - name: Keep what is there now
     use: backend.export_snapshot
@@ -73,7 +73,7 @@ steps:
     check: {path: /api/health, status: 200, within_seconds: 180}
   - name: Tell the team that it is done
     use: chat.post
-    with: {text: "Database restored successfully. Monitoring for issues."}
+    with: {text: "The restore has finished. We are watching the error rate."}
     on_failure: continue
 
 verification:
@@ -87,11 +87,11 @@ messages:
   - name: Restore in progress
     audience: internal
     channel: "#incidents"
-    text: "Database restore in progress. ETA: 30 minutes"
+    text: "We are restoring the database and need about 30 minutes."
   - name: Restored
     audience: internal
     channel: "#incidents"
-    text: Database restored successfully. Monitoring for issues.
+    text: The restore has finished. We are watching the error rate.
   - name: Some changes are missing
     audience: stakeholder
     subject: Some of your latest changes are missing

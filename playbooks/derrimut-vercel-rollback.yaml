@@ -17,7 +17,7 @@ contacts:
   - {name: Engineering Lead, role: engineering-lead, reason: approves P1}
   - {name: CTO, role: cto, reason: approves every restore of the database}
   - {name: On-call engineer, role: on-call-engineer, reason: is told of every P0}
-  - {name: Engineering, reason: everybody, email: engineering@derrimut247.com.au}
+  - {name: Engineering, reason: everybody, email: engineering@derrimut.example}
 fits: {organisations: [derrimut]}
 
 recovery:
@@ -71,9 +71,9 @@ steps:
     use: chat.post
     with:
       text: >-
-        Rollback in progress. Issue: {incident.title}. Severity: {incident.severity}. Action: back to
-        {target.reference}. Expected completion: 5 minutes. Impact: {inputs.impact}. Updates every
-        {playbook.update_cadence_minutes} minutes. @engineering-lead @cto {incident.url}
+        We are rolling back to {target.reference} because of a {incident.severity} incident: {incident.title}. This takes
+        about 5 minutes. Effect on members: {inputs.impact}. We post an update every
+        {playbook.update_cadence_minutes} minutes. cc @cto @engineering-lead {incident.url}
     on_failure: continue
   - name: Promote the last stable deployment
     use: hosting.rollback
@@ -102,14 +102,14 @@ messages:
     audience: internal
     channel: "#incidents"
     text: >-
-      Rollback in progress. Issue: {incident.title}. Severity: {incident.severity}. Action: back to {target.reference}.
-      Impact: {inputs.impact}. Updates every {playbook.update_cadence_minutes} minutes. @engineering-lead @cto
+      We are rolling back to {target.reference} because of a {incident.severity} incident: {incident.title}. Effect on
+      members: {inputs.impact}. We post an update every {playbook.update_cadence_minutes} minutes. cc @cto @engineering-lead
   - name: Rollback complete
     audience: internal
     channel: "#incidents"
     text: >-
-      Rollback complete at {time.now}. Rolled back to {target.reference}; the application is stable. Error rate now:
-      {now.error_rate}. Next: root cause and hotfix. The post-mortem takes place within 24 hours.
+      As of {time.now} the site runs steadily on {target.reference}, with an error rate of {now.error_rate}. We now look
+      for the cause and prepare a patch. The post-mortem takes place within 24 hours.
 checklists:
   - title: First 15 minutes
     items:
@@ -147,7 +147,7 @@ checklists:
     items:
       - {text: Notify engineering and product. Notify support where customers felt it., due_minutes: 60}
       - {text: "Find the cause, say whether data was lost, and plan the hotfix.", due_minutes: 60}
-      - {text: "Hold the post-mortem meeting with engineering and the product lead: root cause, prevention, process.", role: engineering-lead, due_minutes: 1440}
+      - {text: "Hold the post-mortem with the engineers and the product lead: why it broke, and how to stop a repeat.", role: engineering-lead, due_minutes: 1440}
       - {text: Update the documentation and the knowledge base., role: engineering-lead, due_business_days: 3}
       - {text: "Fix it, test in staging, and deploy with monitoring.", role: engineering-lead, due_business_days: 5}
 records: [The incident ticket]

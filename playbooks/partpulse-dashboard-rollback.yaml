@@ -2,7 +2,7 @@
 version: 1
 slug: partpulse-dashboard-rollback
 name: PartPulse dashboard rollback
-summary: Puts the last known good deployment back. A rollback is a safety mechanism, not a failure.
+summary: Puts the last known good deployment back. Nobody is blamed for rolling back.
 owner: Governance Liaison
 edition: 1.0.0
 review_every_days: 91                               # quarterly
@@ -13,7 +13,7 @@ links:
   - {title: Planned rollback by git, playbook: partpulse-git-rollback}
   - {title: Database, playbook: partpulse-database-rollback}
   - {title: Settings, playbook: partpulse-settings-rollback}
-  - Defect Resolution and Maintenance Canon, section 11
+  - Policy on defects and maintenance, chapter 11
   - {title: Deployments at Vercel, url: "https://vercel.com/docs/deployments"}
 contacts:
   - {name: Human owner, role: human-owner, reason: answers for production}
@@ -28,12 +28,12 @@ recovery:
   impact: The whole application goes back one release.
   best_for: Emergencies.
 when_to_use:
-  - The application crashes or fails to start.
+  - The server does not boot, or keeps crashing.
   - The database or the sign-in fails for everybody.
   - The release has opened a security hole.
-  - Major functionality is broken, or more than half of the users are affected.
+  - A core feature is unusable, or more than half of the users are affected.
 when_not_to_use:
-  - A migration has run. Database rollbacks are high risk; prefer a forward fix.
+  - A migration has run. Undoing it can cost data, so a forward fix is usually better.
 
 triggers:
   - {text: Some requests fail, signal: error_rate_percent, above: 5, level: warning}

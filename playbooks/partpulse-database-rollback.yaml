@@ -26,7 +26,7 @@ recovery:
 when_to_use:
   - A migration has damaged data, or the application cannot work with it.
 when_not_to_use:
-  - A forward fix is possible. Database rollbacks are high risk.
+  - A forward fix is possible. Undoing a migration can cost data.
 decisions:
   - {issue: Data is corrupted, wrong: [data], severity: P0}
 safeguards:

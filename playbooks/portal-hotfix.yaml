@@ -16,7 +16,7 @@ language: en-AU
 tags: [hotfix]
 links:
   - {title: Rollback, playbook: portal-rollback}
-  - CD and release strategy (13-02)
+  - How we ship (13-02)
 fits: {organisations: [motion-mavericks]}
 
 recovery:
@@ -28,7 +28,7 @@ recovery:
 when_to_use:
   - The root cause is known, the fix is built, and it cannot wait for the next release.
 when_not_to_use:
-  - The fix touches privacy or access control and the Security Specialist has not seen it.
+  - The fix involves permissions or personal data, and the Security Specialist has not seen it.
 safeguards:
   - No new features are deployed while a hotfix is under way. The deploy gate holds them back until it has ended.
   - Staging is free, or the agencies that use it know about the hotfix.

@@ -4,7 +4,7 @@ version: 1
 slug: portal-release-rollback
 name: Portal release rollback
 summary: >-
-  Reverts a portal release to restore service quickly while keeping data whole: flags off, previous deployment back,
+  Takes a portal release out again without harming data: flags off, previous deployment back,
   cached share links cleared, the five things agencies do every day tried, everybody told.
 owner: Reliability Partner
 edition: 0.2.0
@@ -158,17 +158,17 @@ messages:
     audience: internal
     channel: "#incidents"
     text: >-
-      Rollback initiated for release {release.version} due to {incident.title}. Expect: {inputs.impact}.
-      Next update in {playbook.update_cadence_minutes} minutes.
+      We are backing out {release.version}: {incident.title}. What users may notice: {inputs.impact}.
+      Another update follows in {playbook.update_cadence_minutes} minutes.
   - name: Rolled back
     audience: public
     text: >-
-      We rolled back today's portal update to maintain reliability. Features remain available; no action required.
-      We will advise when rescheduled.
+      The portal is on its earlier version again, because the new one was not dependable. You can keep working as usual.
+      We will let you know once the release has a new date.
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      We temporarily reverted today's update to protect asset access. Service remains available; no action needed.
+      To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
   - name: Post-incident summary
     audience: stakeholder
     subject: "What happened: {incident.title}"
@@ -195,44 +195,44 @@ checklists:
     when: after
     items:
       - id: row-counts
-        text: Compare database row counts with the snapshot taken before the release.
+        text: Check that each table has about as many rows as the snapshot from before the release.
         proven_by: No rows are missing
         role: technical-lead
         due_minutes: 60
       - id: share-tokens
-        text: Validate share link tokens and their expiry.
+        text: Check that share links are still accepted and expire when they should.
         role: technical-lead
         due_minutes: 60
       - id: notification-queue
-        text: Confirm that the notification queue is empty of duplicates.
+        text: Check that no notification is queued twice.
         role: technical-lead
         due_minutes: 60
       - id: audit-log
-        text: Review audit log entries for unusual activity, and sign it off.
+        text: Check that nothing in the audit log looks out of place, and sign it off.
         role: security-specialist
         due_minutes: 120
   - title: Follow-up
     when: after
     items:
       - id: freeze-releases
-        text: Freeze releases until the root cause is identified and the fix is tested.
+        text: Freeze releases. Nothing ships before the cause is known and a fix has passed its tests.
         role: incident-commander
         due_minutes: 15
       - id: incident-review
-        text: Hold the incident review (20-01) within 3 business days.
+        text: Hold the incident review, using template 20-01.
         role: incident-commander
         due_business_days: 3
       - id: release-plan
-        text: Update the release plan with corrective measures and a new timeline.
+        text: Give the release a new date, and add the corrections to its plan.
         role: reliability-partner
       - id: tell-agencies
-        text: Notify agencies of the rescheduled release and its key changes.
+        text: Tell the agencies the new release date and what will be different.
         role: client-success-lead
         due_business_days: 5
       - id: evidence
-        text: Attach monitoring graphs, logs and tests to the incident.
+        text: Add test output, logs and screenshots of the graphs to the incident.
         role: technical-lead
       - id: runbooks
-        text: Update runbooks and test coverage where gaps were found.
+        text: Write any runbook or test that turned out to be missing.
         role: reliability-partner
 records: [The change log (20-03)]

@@ -145,7 +145,7 @@ steps:
       to: "{inputs.agencies}"
       subject: A short notice about the portal
       text: >-
-        We temporarily reverted today's update to protect asset access. Service remains available; no action needed.
+        To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
     only_if: [incident.externally_visible, inputs.agencies]
     on_failure: continue
 
@@ -160,11 +160,11 @@ messages:
   - name: Rollback started
     audience: internal
     channel: "#portal-release"
-    text: "Rollback initiated at {time.now} due to {incident.title}. Expected impact: {inputs.impact}."
+    text: "We began a rollback at {time.now}: {incident.title}. Likely effect: {inputs.impact}."
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      We temporarily reverted today's update to protect asset access. Service remains available; no action needed.
+      To keep your assets reachable, the portal is on its earlier version for now. You can carry on working as usual.
 checklists:
   - title: After the rollback
     items:

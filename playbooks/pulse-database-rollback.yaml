@@ -14,7 +14,7 @@ tags: [database, supabase, critical]
 links:
   - Database backup strategy
 contacts:
-  - {name: Supabase, reason: the database cannot be reached, email: support@supabase.io}
+  - {name: Supabase, reason: the database cannot be reached, email: help@supabase.example}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -81,7 +81,7 @@ steps:
 messages:
   - name: Interruption because of our database
     audience: public
-    subject: Brief service interruption
+    subject: Pulse was unavailable for a short while
     text: >-
       We had to take a change of our database back. Messages are sent and received again. We are checking whether
       anything written during the interruption is missing, and will tell those concerned.

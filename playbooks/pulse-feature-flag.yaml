@@ -6,11 +6,11 @@ summary: Turns the features off that came with the release. Everything else stay
 owner: DevOps Team
 edition: "2025-01"
 review_every_days: 31
-drill_every_days: 31                                # the first Friday of each month
+drill_every_days: 31                                # monthly, on the first Friday
 language: en
 tags: [flags, fastest]
 links:
-  - {title: The flags as people see them, url: "https://app.pulsemessages.com/admin/feature-flags"}
+  - {title: The flags as people see them, url: "https://app.pulse.example/admin/feature-flags"}
   - {title: The whole application back, playbook: pulse-instant-rollback}
 fits: {organisations: [pulse]}
 
@@ -20,7 +20,7 @@ recovery:
   reach: feature
   data_loss: never
   impact: Only the specific features are gone.
-  best_for: Feature-specific bugs.
+  best_for: A bug inside a single feature.
 when_to_use:
   - One feature misbehaves, and it has a flag.
 when_not_to_use:

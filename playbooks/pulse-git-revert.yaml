@@ -19,7 +19,7 @@ recovery:
   reach: application
   data_loss: never
   impact: The full application is built again without the change.
-  best_for: Code-level issues that need a permanent fix.
+  best_for: A bad change that has to leave the main branch for good.
 when_to_use:
   - One change is to blame, and it can wait for a build.
 when_not_to_use:

@@ -13,15 +13,15 @@ links:
   - {title: Only one feature, playbook: pulse-feature-flag}
   - {title: Blue-green, playbook: pulse-blue-green}
   - {title: A permanent fix in the code, playbook: pulse-git-revert}
-  - {title: Monitoring, url: "https://app.pulsemessages.com/admin/monitoring"}
-  - {title: Status page, url: "https://status.pulsemessages.com"}
+  - {title: Monitoring, url: "https://app.pulse.example/admin/monitoring"}
+  - {title: Status page, url: "https://status.pulse.example"}
   - Post-mortem template
 contacts:
   - {name: On-call engineer, role: on-call-engineer, reason: is called first}
   - {name: Engineering Manager, role: engineering-manager, reason: on call does not answer}
-  - {name: Vercel, reason: the rollback is refused, email: support@vercel.com}
-  - {name: Supabase, reason: the database cannot be reached, email: support@supabase.io}
-  - {name: Sentry, reason: errors are not counted, email: support@sentry.io}
+  - {name: Vercel, reason: the rollback is refused, email: help@vercel.example}
+  - {name: Supabase, reason: the database cannot be reached, email: help@supabase.example}
+  - {name: Sentry, reason: errors are not counted, email: help@sentry.example}
 fits: {organisations: [pulse]}
 
 recovery:
@@ -30,7 +30,7 @@ recovery:
   reach: application
   data_loss: never
   impact: The full application goes back.
-  best_for: Widespread issues.
+  best_for: Trouble all over the application.
 when_to_use:
   - The issue is widespread. For a single feature its flag is faster.
 
@@ -61,9 +61,9 @@ steps:
     use: chat.post
     with:
       text: >-
-        Rollback required. Severity: {incident.severity}. Affected: {service.name}. Reason: {incident.title}. Action:
-        back to {target.version}. ETA: 3 minutes. Updates every {playbook.update_cadence_minutes} minutes. Incident
-        lead: {rollback.requester}. {incident.url}
+        We are taking {service.name} back to {target.version} because of a {incident.severity} incident: {incident.title}.
+        This takes about 3 minutes, and {rollback.requester} is in charge. Expect an update every
+        {playbook.update_cadence_minutes} minutes. {incident.url}
     on_failure: continue
   - name: Put the previous deployment back
     use: hosting.rollback
@@ -105,22 +105,22 @@ messages:
     audience: internal
     channel: "#incidents"
     text: >-
-      Rollback required. Severity: {incident.severity}. Affected: {service.name}. Reason: {incident.title}. Action:
-      initiating rollback to {target.version}. Updates every {playbook.update_cadence_minutes} minutes.
+      We are taking {service.name} back to {target.version} because of a {incident.severity} incident: {incident.title}.
+      Expect an update every {playbook.update_cadence_minutes} minutes.
   - name: Brief service interruption, resolved
     audience: public
-    subject: Brief Service Interruption - Resolved
+    subject: Pulse is working again
     text: |-
-      Hi there,
+      Hello,
 
-      We experienced a brief technical issue that required us to roll back a recent update. The issue has been resolved
-      and all systems are operating normally.
+      A change that we released earlier disrupted Pulse for a short while. We have withdrawn it, and the service is back
+      to normal.
 
-      No data was lost and no action is required on your part.
+      There was no loss of data, and there is nothing you need to do.
 
-      We apologize for any inconvenience.
+      We are sorry for the disruption.
 
-      The Pulse Messages Team
+      Everyone at Pulse
 checklists:
   - title: First 15 minutes
     items:

@@ -100,7 +100,7 @@ TEAMS = (
             "reliability-partner": "Sofia Brandt",
             "on-call-engineer": "Omar Haddad",
             "engineering-lead": "Greta Vance",
-            "human-owner": "Johan Ras",
+            "human-owner": "Elliot Varga",
             "team-lead": "Nadia Ferro",
             "governance-liaison": "Walter Kemp",
             "stakeholder": "Paul Dunne",

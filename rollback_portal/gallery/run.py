@@ -12,7 +12,7 @@ LAMPS = "name state text"
 WAITING = rows(
     "position title line usual limit state",
     (4, "Clear 1,284 cached share links", "Upstash · cannot be undone", 20, 120, "pending"),
-    (5, "Run 5 smoke checks", "Project view, milestone update, asset playback, share link", 70, 300, "pending"),
+    (5, "Run 5 smoke checks", "Projects, milestones, playback, share links", 70, 300, "pending"),
     (6, "Watch errors and speed", "Below 1 % and 300 ms for 10 min", 600, 1200, "pending"),
     (7, "Tell agencies and the team", "Resend, Slack, PagerDuty", 15, 120, "pending"),
 )

@@ -9,7 +9,7 @@ steps:
   - {name: Put the previous version back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
   - {name: Clear cached share links, use: cache.delete_prefix, with: {prefix: "share:"}}
   - {name: The portal answers, check: {path: /api/health, status: 200, within_seconds: 60}}
-  - {name: Tell the team, use: chat.post, with: {text: "Rollback initiated for release {release.version} due to {incident.title}."}, on_failure: continue}
+  - {name: Tell the team, use: chat.post, with: {text: "Rollback initiated: {incident.title} ({release.version})."}, on_failure: continue}
 """  # noqa: E501
 
 _HEAD = "version: 1\nslug: {slug}\nname: {name}\n"

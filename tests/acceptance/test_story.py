@@ -27,7 +27,7 @@ EVERYTHING = {
     "flags": ["new-share-links off", "milestone-drag off"],
     "hosting": [f"rollback {GOOD}"],
     "cache": [f"deleted {' '.join(f'share:{number}' for number in range(9))}"],
-    "chat": ["posted Rollback initiated for release v2.31.0 due to Share links fail."],
+    "chat": ["posted Rollback initiated: Share links fail (v2.31.0)."],
 }
 
 

@@ -1,4 +1,4 @@
-"""coverage.tsv says where the product does what the five original procedures ask for; every place in it is there.
+"""coverage.tsv says where the product does what the five sample runbooks ask for; every place in it is there.
 
 A demand may have several rows. Where the place is a shipped playbook, `words` stand in its file.
 """

@@ -73,7 +73,7 @@ CASES = {
     "C3 in two playbooks": Case(  # S4-03, S4-06 against S4-36, S4-52
         "approvals_disagree",
         "approvals: {all_of: [engineering-lead], by_severity: {P0: {all_of: [], told_after: [cto]}}}\n"
-        "decisions: [{issue: Database corruption or data loss, wrong: [data], severity: P0}]",
+        "decisions: [{issue: Records are corrupt or missing, wrong: [data], severity: P0}]",
         ("wrong: [data]", "wrong: [outage]"),
         beside=POINT + "approvals: {all_of: [cto]}\n"
         "decisions: [{issue: Database corruption, wrong: [data], severity: P0}]",
@@ -93,7 +93,7 @@ CASES = {
     ),
     "C4 close, watched by people": Case(  # S5-44 against S5-31
         "closed_too_early",
-        "targets: {close_minutes: 15}\nchecklists: [{title: First, items: [Monitor continuously for 15 minutes.]}]",
+        "targets: {close_minutes: 15}\nchecklists: [{title: First, items: [Watch the graphs for 15 minutes.]}]",
         ("close_minutes: 15", "close_minutes: 30"),
     ),
     # C5: half an hour for a vote and a restore
@@ -110,7 +110,7 @@ CASES = {
         ("minutes: 5", "minutes: 15"),
         beside="update_cadence_minutes: 15",
     ),
-    "C6 promise": Case(  # S5-38 in the words of S2-27
+    "C6 promise": Case(  # the cadence of S5-38 with the promise of S2-27
         "promise_without_timer",
         "update_cadence_minutes: 5\nmessages: [{name: Started, text: 'Started. Next update in 15 minutes.'}]",
         ("15 minutes", "{playbook.update_cadence_minutes} minutes"),
@@ -125,8 +125,8 @@ CASES = {
     # C8: nothing was lost, after a restore
     "C8 claim": Case(  # S5-39 against S4-35, S4-40
         "denies_loss",
-        POINT + "messages: [{name: Resolved, audience: public, text: No data was lost and no action is required.}]",
-        ("No data was lost and no action is required.", "What was written after the restore point is missing."),
+        POINT + "messages: [{name: Resolved, audience: public, text: No data was lost along the way.}]",
+        ("No data was lost along the way.", "What was written after the restore point is missing."),
         steps=RESTORE,
     ),
     # C9: recent orders, after a restore

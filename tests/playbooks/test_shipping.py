@@ -5,8 +5,11 @@ import pytest
 from apps.deployments.plans import has_plan
 from apps.playbooks import library
 from apps.playbooks.definition.vocabulary import Kind
+from apps.playbooks.file_format.parser import parse
+from apps.playbooks.lifecycle import keep_shipped
 from apps.playbooks.models import Playbook
-from apps.playbooks.shipped import publish_shipped
+from apps.playbooks.shipped import publish_shipped, shipped
+from apps.timeline.log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.playbooks.examples import SMALLEST
 from tests.playbooks.factories import RevisionFactory
@@ -47,6 +50,18 @@ def test_a_playbook_of_that_name_is_left_alone(mavericks):
     own = RevisionFactory(organisation=mavericks, content=SMALLEST.replace("portal-release", "instant"))
     assert {playbook.slug for playbook in publish_shipped(mavericks)} == {"go-forward"}
     assert Playbook.objects.get(slug="instant-rollback").revisions.get() == own
+
+
+def test_an_upgrade_keeps_the_revision_that_an_earlier_version_shipped(mavericks):
+    current = next(entry for entry in shipped() if entry.definition.slug == "instant-rollback")
+    old_text = current.text.replace("summary: ", "summary: Earlier wording. ")
+    assert old_text != current.text
+    playbook = keep_shipped(mavericks, old_text, parse(old_text), by=SYSTEM)
+    production(mavericks, hosting=ConnectionFactory(organisation=mavericks))
+    publish_shipped(mavericks)
+    playbook.refresh_from_db()
+    assert playbook.revisions.get() == playbook.published
+    assert (playbook.published.number, playbook.published.content) == (1, old_text)
 
 
 def test_a_draft_alone_is_no_plan(mavericks):

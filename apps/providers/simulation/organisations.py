@@ -1,4 +1,4 @@
-"""The demo world of the seeds: four organisations, their projects, releases, channels and access tokens.
+"""The demo world: four organisations, their projects, releases, channels and access tokens.
 
 Ids are constant, so that whoever reads `--describe` once may rely on them. Ages count from the first start.
 """
@@ -118,9 +118,9 @@ PARTPULSE = Organisation(
     project_name="partpulse",
     addresses=("partpulse.example",),
     releases=(
-        Release("v1.1.0", "dpl_Pp1aZq7R", "1d9e0b4", "Johan Ras", 38 * DAY, "Job cards as PDF"),
-        Release("v1.1.1", "dpl_Pp2bYw8S", "f2267cd", "Johan Ras", 21 * DAY, "Fix password reset mail"),
-        Release("v1.2.0", "dpl_Pp3cXe9T", "83ac5d1", "Johan Ras", 6 * DAY, "Parts search"),
+        Release("v1.1.0", "dpl_Pp1aZq7R", "1d9e0b4", "Elliot Varga", 38 * DAY, "Job cards as PDF"),
+        Release("v1.1.1", "dpl_Pp2bYw8S", "f2267cd", "Elliot Varga", 21 * DAY, "Fix password reset mail"),
+        Release("v1.2.0", "dpl_Pp3cXe9T", "83ac5d1", "Elliot Varga", 6 * DAY, "Parts search"),
     ),
     flags={"parts-search": True},
 )

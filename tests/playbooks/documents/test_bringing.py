@@ -33,7 +33,8 @@ def test_a_program_gets_the_first_draft_with_the_others_and_every_line_named(rae
         "database-restore-from-backup",
         "environment-variable-rollback",
     ]
-    restore = next(line for line in document["lines"] if line["line"] == 187)
+    restore_line = DERRIMUT.splitlines().index(b"# STEP 7: Start the restore") + 1
+    restore = next(line for line in document["lines"] if line["line"] == restore_line)
     assert (restore["became"], restore["draft"]) == ("person", "database-restore-from-backup")
     assert client.get(f"{URL}/documents/{document['id']}").json() == document
     assert Event.objects.filter(kind="playbook.imported").count() == 4
@@ -88,14 +89,14 @@ def test_a_file_or_pasted_text_shows_its_account_and_leads_to_the_editor(rae):
     )
     assert by_file.status_code == 200
     page = by_file.content.decode()
-    assert "Rollback Plan - Derrimut Platform" in page
-    assert "Execute restore" in page
-    assert "🚨 INCIDENT ALERT" in page
+    assert "Derrimut Rollback Runbook" in page
+    assert "Start the restore" in page
+    assert "🚨 HEADS UP" in page
     decisions = client.get(by_file.redirect_chain[0][0] + "?show=decision").content.decode()
     assert "Who approves at the severities that are not named?" in decisions
-    assert "Execute restore" not in decisions
+    assert "Start the restore" not in decisions
     assert (
-        "Made from Rollback Plan - Derrimut Platform."
+        "Made from Derrimut Rollback Runbook."
         in client.get("/playbooks/vercel-deployment-rollback/draft/").content.decode()
     )
     pasted = client.post("/playbooks/documents/", {"text": "# Way back\n\n1. `vercel rollback`\n"}, follow=True)

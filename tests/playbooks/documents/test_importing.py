@@ -1,4 +1,4 @@
-"""The five procedures that the product began with are imported unchanged, and every line of them is accounted for."""
+"""The five sample runbooks are imported unchanged, and every line of them is accounted for."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.playbooks.seeds import SEEDS
 
 PROCEDURES = {
     "motion-mavericks-rollback-and-hotfix": ["application-rollback", "database-rollback", "hotfix"],
-    "motion-mavericks-release-rollback": ["release-rollback-plan-motion-mavericks-portal"],
+    "motion-mavericks-release-rollback": ["motion-mavericks-release-rollback"],
     "partpulse": [
         "vercel-dashboard-rollback",
         "git-based-rollback",
@@ -42,21 +42,16 @@ PROCEDURES = {
 }
 # Every step that is not a person's: whole commands with nothing beside them. All others are offered at most.
 TAKEN = {
-    "release-rollback-plan-motion-mavericks-portal": {"Application rollback": "hosting.rollback"},
-    "blue-green-deployment-rollback": {"Verify health": "check https://app.pulsemessages.com/health"},
+    "motion-mavericks-release-rollback": {"Roll back the app": "hosting.rollback"},
+    "blue-green-deployment-rollback": {"Check health": "check https://app.pulse.example.com/health"},
 }
 DESTROYING = {
-    "release-rollback-plan-motion-mavericks-portal": [
-        "Database: If migration applied, run rollback or compensating script"
-    ],
-    "database-migration-rollback": ["Rollback Migration (Use with EXTREME caution)"],
-    "database-rollback": [
-        "If rollback fails, engage disaster recovery (restore from backup) per 15-04",
-        "Rollback migration",
-    ],
-    "git-based-rollback": ["Create Rollback Branch"],
+    "motion-mavericks-release-rollback": ["Schema: Undo or compensate any migration that ran"],
+    "database-migration-rollback": ["Undo It (have a colleague watch)"],
+    "database-rollback": ["As a last resort, restore the latest backup as chapter 15-04 describes", "Undo the newest"],
+    "git-based-rollback": ["Publish a Branch at That Commit"],
     "emergency-rollback-script": ["Emergency Rollback Script"],
-    "database-restore-from-backup": ["Execute restore"],
+    "database-restore-from-backup": ["Start the restore"],
 }
 GUIDANCE = re.compile(r"a person does it|background|a heading|afterwards|when |must be true", re.IGNORECASE)
 
@@ -149,11 +144,11 @@ def test_who_must_agree_is_read_by_severity_and_by_procedure() -> None:
 def test_gaps_in_messages_become_placeholders() -> None:
     alert = draft("derrimut", "vercel-deployment-rollback").message("Slack Message")
     assert alert is not None
-    assert "Severity: {incident.severity}\nAction: Rolling back to deployment {target.reference}" in alert.text
+    assert "Severity: {incident.severity}\nReturning to: {target.reference}" in alert.text
     assert "every {playbook.update_cadence_minutes} minutes" in alert.text
-    mail = draft("pulse-messages", "vercel-instant-rollback").message("User Notification Email")
+    mail = draft("pulse-messages", "vercel-instant-rollback").message("Email to Users")
     assert mail is not None
-    assert (mail.audience, mail.subject) == ("public", "Brief Service Interruption - Resolved")
+    assert (mail.audience, mail.subject) == ("public", "Pulse is working again")
 
 
 def test_the_decision_matrix_is_dealt_out_to_the_procedures_it_names() -> None:

@@ -1,7 +1,7 @@
-"""The five procedures that the product began with, byte for byte, and every single thing they ask for.
+"""Five sample runbooks, written for these tests, and the requirements that they state.
 
 `SEEDS` maps a short name to its file. `demands.tsv` lists what they demand: an id (`S1-03` is the third of the first
-procedure), its kind and its words.
+procedure), its kind and its words. The mojibake in runbooks 4 (Mac Roman) and 5 (Windows-1252) is deliberate.
 """
 
 import csv
