@@ -35,6 +35,7 @@ ABOUT, SECRETS, ANCHORS, ANCHOR_KEY, DUMP = "about.json", "secrets", "anchors", 
 EMPTY = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
 SCRIPT_HEADER_BYTES = 1024
 TRIES = 5  # a portal that runs meanwhile can cross the restore; Postgres then takes all of it back
+DEADLOCK_SQLSTATE = "40P01"  # psql prints it when VERBOSITY is verbose, in every locale
 
 
 @dataclass(frozen=True)
@@ -106,10 +107,10 @@ def _replace(script: Path) -> None:
     command = ["psql", "--quiet", "--no-psqlrc", "--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
     for left in reversed(range(TRIES)):
         try:
-            _run([*command, f"--command={EMPTY}", f"--file={script}"])
+            _run([*command, "--set=VERBOSITY=verbose", f"--command={EMPTY}", f"--file={script}"])
             break
         except CommandError as trouble:
-            if "deadlock detected" not in str(trouble) or not left:
+            if DEADLOCK_SQLSTATE not in str(trouble) or not left:
                 raise
 
 

@@ -107,21 +107,22 @@ def unknown(message: str, answer: Answer) -> Outcome:
     )
 
 
-def outcome_of(answer: Answer, doing: str, said: str = "") -> Outcome:
-    """Classify an answer that is not 2xx by its status alone.
+def outcome_of(answer: Answer, doing: str, said: str = "", *, unchanged: str = "Nothing was changed") -> Outcome:
+    """Classify a non-2xx response by its status code alone.
 
-    `doing` completes "asked to …"; `said` is the provider's own text, already redacted.
+    `doing` completes "asked to …". `said` is the provider's error text, already redacted. `unchanged` states what a
+    rejection left untouched; a step that sends several requests must narrow it to this request.
     """
     quote = f" It says: “{said}”." if said else ""
     head = f"{answer.name} answered {answer.status} {_phrase(answer.status)} when asked to {doing}.{quote}"
     if answer.status in (423, 425, 429):
-        return later(f"{head} Nothing was changed; it asks to try again later.", answer)
+        return later(f"{head} {unchanged}; it asks to try again later.", answer)
     if answer.status in (307, 308):
-        return refused(f"{head} Redirects are not followed. Nothing was changed; correct the connection's address.")
+        return refused(f"{head} Redirects are not followed. {unchanged}; correct the connection's address.")
     if answer.status in (401, 403):
-        return refused(f"{head} Nothing was changed. Check the connection's credentials and rights.", answer=answer)
+        return refused(f"{head} {unchanged}. Check the connection's credentials and rights.", answer=answer)
     if 400 <= answer.status < 500 and answer.status not in NOT_DEFINITIVE:
-        return refused(f"{head} Nothing was changed.", answer=answer)
+        return refused(f"{head} {unchanged}.", answer=answer)
     return unknown(f"{head} {LOOK}", answer)
 
 

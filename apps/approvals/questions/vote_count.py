@@ -11,7 +11,7 @@ from apps.approvals.models import Question
 from apps.timeline.answers import Refused
 
 REJECTED = "RG010"
-MISSING = "needed votes are missing"  # with RG009, which says other things of votes as well
+VOTES_MISSING = "RG018"
 
 
 def consume(question: Question) -> None:
@@ -33,7 +33,7 @@ def counted_anew(question: Question) -> Iterator[None]:
             yield
     except DatabaseError as refused:
         code = getattr(refused.__cause__, "sqlstate", "")
-        if code != REJECTED and MISSING not in str(refused):
+        if code not in (REJECTED, VOTES_MISSING):
             raise
         raise Refused(
             "An earlier approval stopped counting at this very moment: its person left or lost the role. "

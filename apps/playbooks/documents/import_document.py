@@ -286,8 +286,7 @@ class _Reader:
         for entry in self._entries():
             for one in entry:
                 is_heading = one.place is Place.HEADING or one.block.kind is Kind.HEADING
-                reason = one.under if one.under.endswith("stays in the document.") else LEFT_OUT
-                words = HEADING if is_heading and entry[0].place is not Place.OUT else reason
+                words = HEADING if is_heading and entry[0].place is not Place.OUT else LEFT_OUT
                 self.ledger.kept(words, *one.block.lines)
 
 

@@ -117,8 +117,11 @@ HOLE = re.compile(r"\{([a-z_]+)\}")
 REQUESTS = ("request", "send", "set")
 
 
-def by_hand(use: str, parameters: Mapping[str, Any]) -> str:
-    """Return how a person does what `use` does with these parameters, whose placeholders are words already."""
+def by_hand(use: str, parameters: Mapping[str, Any], *, verb: str = "Do") -> str:
+    """Return manual instructions for the action or check `use`. Placeholders in `parameters` are already rendered.
+
+    `verb` begins the generic sentence that is used when there are no specific instructions.
+    """
     given = {name: _text(value) for name, value in parameters.items()}
     if use.partition(".")[2] in REQUESTS and "path" in given:
         body = f" with `{given['json']}`" if "json" in given else ""
@@ -127,7 +130,7 @@ def by_hand(use: str, parameters: Mapping[str, Any]) -> str:
     known = DEEDS.get(SAME.get(use, use))
     if known is None:
         listed = ", ".join(f"{name}: {value}" for name, value in given.items())
-        return f"Do what `{use}` does{f' ({listed})' if listed else ''}."
+        return f"{verb} what `{use}` does{f' ({listed})' if listed else ''}."
     return HOLE.sub(lambda hole: given.get(hole[1]) or UNSAID.get(hole[1], f"the {hole[1].replace('_', ' ')}"), known)
 
 

@@ -172,7 +172,7 @@ class _Printer:
     def _question(self, check: Check) -> str:
         """Return how a person looks whether it is so."""
         if check.use:
-            return by_hand(check.use, self.say(check.parameters)).replace("Do what", "Look for what", 1)
+            return by_hand(check.use, self.say(check.parameters), verb="Look for")
         address = self.say(check.url) or f"{self.words['environment.url']}{self.say(check.path)}"
         wanted = [f"answers {check.status}" if check.status else "answers"]
         wanted += [f"shows “{self.say(check.contains)}”"] if check.contains else []

@@ -27,8 +27,7 @@ def outcome(access: Access, answer: Answer, doing: str) -> Outcome:
             f"Somebody else changed it at the same moment, so Kubernetes did not {doing}. This request changed nothing."
         )
         return refused(f"{text} Look at what it is now, and try again.", answer=answer)
-    ended = outcome_of(answer, doing, said)
-    ended = replace(ended, message=ended.message.replace("Nothing was changed", "This request changed nothing"))
+    ended = outcome_of(answer, doing, said, unchanged="This request changed nothing")
     advice = next((text for sign, text in ADVICE if sign in said), "")
     return replace(ended, message=f"{ended.message} {advice}") if advice else ended
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 from apps.providers.base import Access, Outcome, OutcomeKind
@@ -40,9 +39,8 @@ def refusal(access: Access, answer: Answer, flag: str, doing: str, done: str, st
             f"{flag} was not changed. Correct the list of flags.",
             answer=answer,
         )
-    ended = outcome_of(answer, doing, said)
-    # Other flags of the same step may have been turned already.
-    return replace(ended, message=ended.message.replace("Nothing was changed", f"{flag} was not changed"))
+    # Earlier flags of this step may have been switched, so the message names only this one.
+    return outcome_of(answer, doing, said, unchanged=f"{flag} was not changed")
 
 
 def confirmed(answer: Answer, flag: str, environment: str, wanted: bool) -> Outcome:

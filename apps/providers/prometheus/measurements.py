@@ -24,7 +24,7 @@ def error_rate(check: Check, access: Access, given: Mapping[str, Any]) -> CheckR
     if not total.value:
         return _nothing(check, given, total, "no requests were counted")
     failed = ask(access, expressions.requests(access, given, FAILED), "The number of failed requests", when=total)
-    if failed.why.startswith("the result"):
+    if failed.value is None and failed.as_of is not None:  # the series exists, but its value is NaN or infinite
         return _nothing(check, given, failed, "")
     value = 100 * (failed.value or 0) / total.value
     return _told(check, given, value, total, round(total.value))

@@ -40,7 +40,11 @@ LONGEST_NAME = 63  # bytes; Postgres leaves out what is beyond
 
 
 class NotAScript(ValueError):
-    """The text cannot be run as a script; says why in a sentence."""
+    """The text cannot be split into statements. `problem` completes a sentence that begins with "The script"."""
+
+    def __init__(self, problem: str) -> None:
+        super().__init__(f"The script {problem}")
+        self.problem = problem
 
 
 @dataclass(frozen=True)
@@ -63,14 +67,14 @@ class Statement:
 def statements(script: str) -> list[Statement]:
     """Return the statements of a script, in their order. Raises NotAScript."""
     if len(script) > LONGEST_SCRIPT:
-        raise NotAScript(f"The script has more than {LONGEST_SCRIPT} characters.")
+        raise NotAScript(f"has more than {LONGEST_SCRIPT} characters.")
     if "\0" in script:
-        raise NotAScript("The script holds a NUL character, at which a part of it would be lost.")
+        raise NotAScript("holds a NUL character, at which a part of it would be lost.")
     found = [statement for statement in _cut(script) if statement.words]
     if not found:
-        raise NotAScript("The script has no statement.")
+        raise NotAScript("has no statement.")
     if len(found) > MOST_STATEMENTS:
-        raise NotAScript(f"The script has more than {MOST_STATEMENTS} statements.")
+        raise NotAScript(f"has more than {MOST_STATEMENTS} statements.")
     return found
 
 
@@ -88,7 +92,7 @@ def question_problem(query: str) -> str:
     try:
         found = statements(query)
     except NotAScript as error:
-        return str(error).replace("The script", "The query")
+        return f"The query {error.problem}"
     if len(found) > 1:
         return "The query must be one statement."
     if found[0].words[0] not in ("select", "with", "values", "table", "show"):
@@ -166,12 +170,12 @@ def tokens(script: str) -> Iterator[tuple[str, str, int]]:
         elif kind == "dollar":
             end = script.find(piece, at)
             if end < 0:
-                raise NotAScript(f"The script opens {piece} and does not close it.")
+                raise NotAScript(f"opens {piece} and does not close it.")
             at = end + len(piece)
         elif kind == "sign" and piece in "'\"":
-            raise NotAScript(f"The script opens a {piece} and does not close it.")
+            raise NotAScript(f"opens a {piece} and does not close it.")
         elif kind == "sign" and piece == "\\":
-            raise NotAScript("The script has a “\\” outside of a text: commands of psql cannot be run here.")
+            raise NotAScript("has a “\\” outside of a text: commands of psql cannot be run here.")
         yield kind, piece, match.start()
 
 
@@ -182,7 +186,7 @@ def _after_comment(script: str, at: int) -> int:
         depth += 1 if mark[0] == "/*" else -1
         if not depth:
             return mark.end()
-    raise NotAScript("The script opens a comment and does not close it.")
+    raise NotAScript("opens a comment and does not close it.")
 
 
 def _name(kind: str, piece: str) -> str:

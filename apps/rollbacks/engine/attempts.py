@@ -215,7 +215,7 @@ def _explain(refused: DatabaseError) -> None:
         raise (Frozen if code == "RG001" else LeaseLost) from refused
     if code in {"RG003", "RG004"}:
         raise Gone from refused
-    if code == "RG009":
+    if code in {"RG009", "RG018"}:
         raise Drifted("This step has not been approved. Nothing was sent.") from refused
     raise refused
 

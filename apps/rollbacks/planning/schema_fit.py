@@ -22,6 +22,10 @@ from apps.playbooks.documents.gaps import literal
 
 ADDITIVE = "additive"
 
+# Plans stored without a "schema" key show a newer migration only by this sentence. Stored plans are immutable, so the
+# constant must keep this wording even if the planner's changes.
+LEGACY_SCHEMA_NOTE = "The database stays"
+
 
 class Fit(StrEnum):
     """Whether the old code fits: it does, after a step that changes the database, or nobody can make it fit."""
@@ -124,7 +128,7 @@ def told_by(plan: Mapping[str, Any]) -> dict[str, Any] | None:
     """Return the verdict of a plan as it was approved; None where it has none: going forward, or an older plan."""
     if "schema" in plan:
         return dict(plan["schema"])
-    if plan["kind"] != "rollback" or any(line.startswith("The database stays") for line in plan["stays"]):
+    if plan["kind"] != "rollback" or any(line.startswith(LEGACY_SCHEMA_NOTE) for line in plan["stays"]):
         return None
     return Verdict(plan["target"]["version"]).as_json()
 
