@@ -13,8 +13,8 @@ class PortalConfig(AppConfig):
     def ready(self) -> None:
         """Load Celery once the settings stand, and say from whom files are taken and what workers do besides."""
         from apps.accounts.known_senders import is_known
+        from apps.periodic_tasks import register_periodic_task
         from apps.providers.views.webhooks import get_request_limit
-        from apps.rollbacks.engine import worker
         from rollback_portal import (
             celery,  # noqa: F401  (loading it is the point)
             clock_jumps,
@@ -25,7 +25,7 @@ class PortalConfig(AppConfig):
         may_send_files(is_known)
         register_limit(get_request_limit)
         retention.days_kept()  # a wrong KEEP_DAYS is told now, and not by a worker in the night
-        worker.every(3600, "what has served its time", retention.throw_away)
-        worker.every(3, "the clock", clock_jumps.Clock().look)
+        register_periodic_task("apply retention", retention.throw_away, interval_seconds=3600)
+        register_periodic_task("detect clock jumps", clock_jumps.Clock().look, interval_seconds=3)
         gc.freeze()  # what is loaded now stays to the end, and is never looked through again
         gc.enable()

@@ -13,12 +13,14 @@ class AccountsConfig(AppConfig):
         """List what other apps call back into this one, and when; models can be imported only now."""
         from apps.accounts import demanded_factor, lifecycle, sessions
         from apps.accounts.controls import when_agreed
-        from apps.accounts.people import second_accounts
+        from apps.accounts.people import invitations, second_accounts
         from apps.accounts.people.people_picker import people, people_and_invited
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
         from apps.accounts.rights import SEE_INTERNAL
         from apps.accounts.roles import changes, directory_groups
+        from apps.accounts.sign_in import told_sign_ins
+        from apps.periodic_tasks import register_periodic_task
         from apps.timeline.live import stream
 
         # Live pages: every open stream asks every two seconds whether what it was opened with is still valid.
@@ -38,3 +40,6 @@ class AccountsConfig(AppConfig):
         when_agreed("role.grant", changes.grant_agreed)
         when_agreed("role.substitutes", changes.substitutes_agreed)
         when_agreed("group.map", directory_groups.map_agreed)
+
+        register_periodic_task("audit failed sign-ins", told_sign_ins.tell_failures, interval_seconds=2)
+        register_periodic_task("send bulk invitations", invitations.send_due, interval_seconds=5)

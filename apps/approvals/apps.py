@@ -18,9 +18,10 @@ class ApprovalsConfig(AppConfig):
         from apps.accounts.roles.unfilled import offer_needs
         from apps.approvals import control_changes, rule_lifecycle
         from apps.approvals.break_glass import lifecycle as break_glass
-        from apps.approvals.questions import lapsed_votes
+        from apps.approvals.questions import expiry, lapsed_votes
         from apps.approvals.questions.lifecycle import when_decided
         from apps.approvals.rules import deciders, needed_roles, standard_rules
+        from apps.periodic_tasks import register_periodic_task
         from apps.timeline.log import event_recorded
 
         # Events: after the commit of each one. A new organisation gets the rules that everybody starts with; whoever
@@ -42,3 +43,5 @@ class ApprovalsConfig(AppConfig):
         when_agreed("rule.change", rule_lifecycle.change_agreed)
         when_agreed("rule.retire", rule_lifecycle.retire_agreed)
         when_agreed("break_glass.allow", break_glass.allow_agreed)
+
+        register_periodic_task("expire approval requests", expiry.close_overdue, interval_seconds=5)

@@ -46,21 +46,19 @@ class CommunicationsConfig(AppConfig):
 
     def _periodically(self) -> None:
         """Periodic work: every worker, each so many seconds."""
-        from apps.accounts.people import invitations
         from apps.communications.chat import live_messages
         from apps.communications.notifications import alarms, delivery, relapses, run_news, stopped_runs
         from apps.communications.subscribers import maintenance_news, subscriptions
-        from apps.rollbacks.engine import worker
+        from apps.periodic_tasks import register_periodic_task
 
-        worker.every(2, "notices", delivery.deliver_due)
-        worker.every(5, "invitations of lists", invitations.send_due)
-        worker.every(2, "messages that show how things stand", live_messages.keep_true)
-        worker.every(3, "pages of alarms", alarms.page_on_call)
-        worker.every(2, "news of runs", run_news.tell)
-        worker.every(2, "calls to runs that wait", stopped_runs.call_people)
-        worker.every(5, "warnings after rollbacks", relapses.warn)
-        worker.every(5, "news of maintenance", maintenance_news.tell_of_maintenance)
-        worker.every(600, "subscribers who never confirmed", subscriptions.tidy)
+        register_periodic_task("deliver notifications", delivery.deliver_due, interval_seconds=2)
+        register_periodic_task("update live chat messages", live_messages.keep_true, interval_seconds=2)
+        register_periodic_task("page on-call responders", alarms.page_on_call, interval_seconds=3)
+        register_periodic_task("announce run progress", run_news.tell, interval_seconds=2)
+        register_periodic_task("notify about stopped runs", stopped_runs.call_people, interval_seconds=2)
+        register_periodic_task("warn of failed follow-up checks", relapses.warn, interval_seconds=5)
+        register_periodic_task("announce maintenance", maintenance_news.tell_of_maintenance, interval_seconds=5)
+        register_periodic_task("delete unconfirmed subscribers", subscriptions.tidy, interval_seconds=600)
 
     def _on_pages(self) -> None:
         """Pages: live ones, the profile, what is due in the organisation, and what was promised about an incident."""

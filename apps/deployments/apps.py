@@ -20,6 +20,8 @@ class DeploymentsConfig(AppConfig):
         from apps.deployments.freezes import by_reach, held_runs, lifting
         from apps.deployments.production import host_watch, leading_to_production, remembered_places
         from apps.deployments.releases import redeployment
+        from apps.deployments.targets import probe as target_probe
+        from apps.periodic_tasks import register_periodic_task
         from apps.providers.connections.changes import offer_around, offer_remarks
         from apps.providers.connections.webhooks import hook_received
 
@@ -45,3 +47,6 @@ class DeploymentsConfig(AppConfig):
         # Controls: what is production no longer, once somebody else has agreed.
         when_agreed(remembered_places.RELEASE, remembered_places.release_agreed)
         when_agreed(lifecycle.OTHER_KIND, lifecycle.change_kind_agreed)
+
+        register_periodic_task("poll hosting providers", host_watch.look_due, interval_seconds=2)
+        register_periodic_task("probe rollback targets", target_probe.probe_due, interval_seconds=15)

@@ -14,8 +14,8 @@ class DetectionConfig(AppConfig):
         from apps.approvals.questions.lifecycle import when_decided
         from apps.detection import alerts, measuring_rounds, standing_agreements, thresholds
         from apps.incidents.health import measure_by
+        from apps.periodic_tasks import register_periodic_task
         from apps.providers.connections.webhooks import hook_received
-        from apps.rollbacks.engine import worker
 
         # Questions: when the last vote decides one of them, or its time is up.
         when_decided(
@@ -32,5 +32,4 @@ class DetectionConfig(AppConfig):
         # Pages: how each environment does.
         measure_by(thresholds.measurements)
 
-        # Periodic work: every worker, each so many seconds.
-        worker.every(10, "watched triggers", measuring_rounds.look_due)
+        register_periodic_task("evaluate triggers", measuring_rounds.look_due, interval_seconds=10)

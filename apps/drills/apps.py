@@ -16,10 +16,9 @@ class DrillsConfig(AppConfig):
         from apps.accounts.rights import DECLARE
         from apps.drills import pickers, reminders
         from apps.incidents.next_step import offer_promises
-        from apps.rollbacks.engine import worker
+        from apps.periodic_tasks import register_periodic_task
 
-        # Periodic work: every worker, each so many seconds.
-        worker.every(900, "reminders of drills", reminders.remind)
+        register_periodic_task("send drill reminders", reminders.remind, interval_seconds=900)
 
         # Pages: what is due in the organisation.
         offer_promises(reminders.promises)

@@ -11,12 +11,11 @@ class PostmortemsConfig(AppConfig):
 
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
+        from apps.periodic_tasks import register_periodic_task
         from apps.postmortems import events, tracked_tasks  # noqa: F401 # the events, so that the record knows them
         from apps.providers.connections.webhooks import hook_received
-        from apps.rollbacks.engine import worker
 
         # Webhooks: once for each signed delivery, in the transaction that takes it.
         hook_received.connect(tracked_tasks.hear)
 
-        # Periodic work: every worker, each so many seconds.
-        worker.every(60, "issues of tasks", tracked_tasks.look_due)
+        register_periodic_task("sync tracker issues", tracked_tasks.look_due, interval_seconds=60)

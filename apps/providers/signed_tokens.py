@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import base64
 import binascii
-import json
 from collections.abc import Mapping
 from typing import Any
 
+import jwt
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
-from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 
@@ -25,15 +23,6 @@ def rsa_key(text: str) -> RSAPrivateKey | None:
     return key if isinstance(key, RSAPrivateKey) else None
 
 
-def signed(key: RSAPrivateKey, claims: Mapping[str, Any], **head: str) -> str:
-    """Return the token that says `claims`; `head` stands beside its algorithm, for example `kid`."""
-    told = f"{_packed({'alg': 'RS256', 'typ': 'JWT', **head})}.{_packed(claims)}"
-    return f"{told}.{_url64(key.sign(told.encode(), PKCS1v15(), SHA256()))}"
-
-
-def _packed(part: Mapping[str, Any]) -> str:
-    return _url64(json.dumps(part, separators=(",", ":")).encode())
-
-
-def _url64(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+def sign_jwt(key: RSAPrivateKey, claims: Mapping[str, Any], **headers: str) -> str:
+    """Return an RS256 JWT. `headers` adds JOSE header fields such as `kid`."""
+    return jwt.encode(dict(claims), key, algorithm="RS256", headers=headers)

@@ -56,35 +56,31 @@ class RollbacksConfig(AppConfig):
 
     def _periodically(self) -> None:
         """Periodic work: every worker, each so many seconds."""
-        from apps.accounts.sign_in import told_sign_ins
-        from apps.approvals.questions import expiry
-        from apps.checks import probe
-        from apps.deployments.production import host_watch
-        from apps.deployments.targets import probe as target_probe
-        from apps.providers.connections import anchor_webhooks
+        from apps.periodic_tasks import register_periodic_task
         from apps.rollbacks import events, step_questions
-        from apps.rollbacks.engine import drift_watch, step_approvals, worker
+        from apps.rollbacks.engine import drift_watch, step_approvals
         from apps.rollbacks.lease import spool
         from apps.rollbacks.planning import approval_rules
         from apps.rollbacks.verification import after_the_run, kept_counts
         from apps.timeline.anchors import writer
-        from apps.timeline.record import daily_check
 
-        worker.every(2, "failed sign-ins", told_sign_ins.tell_failures)
-        worker.every(3, "settled questions", step_questions.withdraw_settled)
-        worker.every(3, "questions of incidents judged otherwise", approval_rules.withdraw_outdated)
-        worker.every(3, "steps whose question was taken back", step_approvals.refuse_taken_back)
-        worker.every(5, "overdue questions", expiry.close_overdue)
-        worker.every(2, "outside probe", probe.probe_due)
-        worker.every(5, "spool", spool.bring_in)
-        worker.every(5, "proofs after runs", after_the_run.ask_due)
-        worker.every(2, "what hosts serve", host_watch.look_due)
-        worker.every(15, "known-good targets", target_probe.probe_due)
-        worker.every(30, "finished runs", drift_watch.watch_finished)
-        worker.every(60, "rows of production", kept_counts.count_due)
-        worker.every(600, "daily check of the record", daily_check.check_daily)
-        worker.every(writer.TICK_SECONDS, "anchors", partial(writer.anchor_due, [kind.name for kind in events.ENDS]))
-        worker.every(writer.TICK_SECONDS, "anchors for webhooks", anchor_webhooks.hand_on_anchors)
+        register_periodic_task("withdraw obsolete step approvals", step_questions.withdraw_settled, interval_seconds=3)
+        register_periodic_task(
+            "withdraw outdated approval requests", approval_rules.withdraw_outdated, interval_seconds=3
+        )
+        register_periodic_task(
+            "fail steps with withdrawn approvals", step_approvals.refuse_taken_back, interval_seconds=3
+        )
+        register_periodic_task("import spooled outcomes", spool.bring_in, interval_seconds=5)
+        register_periodic_task("run follow-up checks", after_the_run.ask_due, interval_seconds=5)
+        register_periodic_task("detect drift after runs", drift_watch.watch_finished, interval_seconds=30)
+        register_periodic_task("count production rows", kept_counts.count_due, interval_seconds=60)
+        # Registered here because the end of a run is anchored immediately, and only this app knows those event kinds.
+        register_periodic_task(
+            "anchor the audit log",
+            partial(writer.anchor_due, [kind.name for kind in events.ENDS]),
+            interval_seconds=writer.TICK_SECONDS,
+        )
 
     def _on_pages(self) -> None:
         """Pages: the incident's next step, outlook and chart, what is due, freezes, the gate, and a run's live page."""

@@ -8,3 +8,10 @@ class TimelineConfig(AppConfig):
 
     name = "apps.timeline"
     default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        """Register periodic tasks. Imports are deferred because models cannot be loaded earlier."""
+        from apps.periodic_tasks import register_periodic_task
+        from apps.timeline.record import daily_check
+
+        register_periodic_task("verify the audit log", daily_check.check_daily, interval_seconds=600)

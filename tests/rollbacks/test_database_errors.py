@@ -12,6 +12,7 @@ import pytest
 from django.db import connection
 from psycopg_pool import PoolTimeout
 
+from apps.periodic_tasks import PeriodicTask
 from apps.providers.connections import open_lines
 from apps.rollbacks.engine import known_keys, loop, worker
 from rollback_portal import lifespan, metrics
@@ -32,7 +33,7 @@ def poll_once(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def periodic_job(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
     poll = worker.Poll()
-    poll._chore(worker.Chore("job", 1, lambda: (poll.stopping.set(), fail())))
+    poll._run_periodic_task(PeriodicTask("job", 1, lambda: (poll.stopping.set(), fail())))
 
 
 def web_startup(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -68,7 +68,7 @@ def running_poll(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         polled.set()
         return rollback_ids
 
-    monkeypatch.setattr(worker, "CHORES", [])
+    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
     monkeypatch.setattr(worker, "due", due)
     poll = worker.Poll()
     poll.start()

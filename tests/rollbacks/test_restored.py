@@ -105,7 +105,7 @@ def test_another_cluster_is_noticed_without_any_anchor(stage: Any) -> None:
 
 def test_anchors_that_cannot_be_read_stop_no_rollback(stage: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     rollback = stage.approve(stage.propose(ONLY_HOSTING))
-    monkeypatch.setattr(worker, "CHORES", [])
+    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
     poll = worker.Poll()
     with unreadable_anchors():
         poll.start()

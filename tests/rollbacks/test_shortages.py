@@ -38,7 +38,7 @@ def test_the_poll_outlives_what_nobody_foresaw(stage: Any, monkeypatch: pytest.M
         beaten.set()
 
     monkeypatch.setattr(worker, "beat", beat)
-    monkeypatch.setattr(worker, "CHORES", [])
+    monkeypatch.setattr(worker, "PERIODIC_TASKS", [])
     poll = worker.Poll()
     poll.start()
     try:

@@ -19,7 +19,7 @@ from apps.providers.calling import Denied, credential
 from apps.providers.endings import dig, quoted
 from apps.providers.github.protocol import API, moved, repository, text_of, unreadable
 from apps.providers.http import NotSent
-from apps.providers.signed_tokens import rsa_key, signed
+from apps.providers.signed_tokens import rsa_key, sign_jwt
 
 BEFORE_SECONDS, AFTER_SECONDS = 60, 540  # a clock may run ahead, and the note may be good for ten minutes
 RENEWED_BEFORE_SECONDS = 300
@@ -100,7 +100,7 @@ def _note(access: Access) -> str:
     if key is None:
         raise NotSent("The GitHub App's private key cannot be used. Nothing was sent; enter the whole .pem file.")
     now = int(time.time())
-    return signed(key, {"iat": now - BEFORE_SECONDS, "exp": now + AFTER_SECONDS, "iss": app})
+    return sign_jwt(key, {"iat": now - BEFORE_SECONDS, "exp": now + AFTER_SECONDS, "iss": app})
 
 
 def _with(access: Access, token: str) -> Access:

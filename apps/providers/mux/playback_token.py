@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 from apps.providers.base import Access
 from apps.providers.calling import credential
 from apps.providers.http import NotSent
-from apps.providers.signed_tokens import rsa_key, signed
+from apps.providers.signed_tokens import rsa_key, sign_jwt
 
 LASTS_SECONDS = 300
 VIDEO = "v"  # the audience of a token for the video itself
@@ -22,7 +22,7 @@ def token(access: Access, playback_id: str, now: float | None = None) -> str:
     """Return a token to watch `playback_id` for five minutes. Raises NotSent without a usable signing key."""
     name = credential(access, "signing_key_id", "Mux")
     until = int(time.time() if now is None else now) + LASTS_SECONDS
-    return signed(private_key(access), {"sub": playback_id, "aud": VIDEO, "exp": until}, kid=name)
+    return sign_jwt(private_key(access), {"sub": playback_id, "aud": VIDEO, "exp": until}, kid=name)
 
 
 def private_key(access: Access) -> RSAPrivateKey:

@@ -7,19 +7,18 @@ Sources: slackapi/python-slack-sdk `slack_sdk/socket_mode`, docs.slack.dev/apis/
 
 from __future__ import annotations
 
+import base64
+import hashlib
 import json
 import logging
+import secrets
 import socket
 import threading
+from http.client import HTTPException, parse_headers
 from typing import Any
 from urllib.parse import urlsplit
 
 from slack_sdk.socket_mode.builtin.connection import Connection, ConnectionState
-from slack_sdk.socket_mode.builtin.internals import (
-    _generate_sec_websocket_key,
-    _parse_handshake_response,
-    _validate_sec_websocket_accept,
-)
 from slack_sdk.socket_mode.request import SocketModeRequest
 from slack_sdk.socket_mode.response import SocketModeResponse
 
@@ -37,6 +36,7 @@ API = Api(
 )
 PING_SECONDS = 5.0
 BUFFER_BYTES = 65_536
+WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"  # RFC 6455, section 1.3
 KINDS = ("interactive", "slash_commands", "events_api")
 logger = logging.getLogger(__name__)
 
@@ -76,7 +76,7 @@ class _GuardedLine(Connection):
 
     def connect(self) -> None:
         """Dial through the guard and shake hands. Raises ProviderError."""
-        parts, key = urlsplit(self.url), _generate_sec_websocket_key()
+        parts, key = urlsplit(self.url), base64.b64encode(secrets.token_bytes(16)).decode()
         line = dial(self.url, "Slack")
         line.settimeout(PING_SECONDS)
         lines = (
@@ -86,11 +86,11 @@ class _GuardedLine(Connection):
         )
         try:
             line.sendall("\r\n".join((*lines, "", "")).encode("ascii"))
-            status, headers, _ = _parse_handshake_response(line)  # type: ignore[arg-type]
-        except (OSError, ValueError) as error:
+            status, accept_header = _read_handshake(line)
+        except (OSError, ValueError, HTTPException) as error:
             line.close()
             raise ProviderError(f"Slack did not open the line ({error}).") from None
-        if status != 101 or not _validate_sec_websocket_accept(key, headers):
+        if status != 101 or accept_header != _compute_accept_header(key):
             line.close()
             raise ProviderError(f"Slack did not open the line: it answered {status}.")
         self.sock = _Ending(line)  # type: ignore[assignment]
@@ -140,6 +140,19 @@ class _Ending:
             self._line.shutdown(socket.SHUT_RDWR)
         except OSError:
             return
+
+
+def _read_handshake(sock: socket.socket) -> tuple[int, str]:
+    """Return the status code and the Sec-WebSocket-Accept header of the handshake response."""
+    # Unbuffered: Slack sends its first frame right after the headers, and those bytes must stay in the socket.
+    with sock.makefile("rb", buffering=0) as stream:
+        _, status, *_ = stream.readline(BUFFER_BYTES).split()
+        return int(status), parse_headers(stream).get("Sec-WebSocket-Accept", "").strip()
+
+
+def _compute_accept_header(key: str) -> str:
+    digest = hashlib.sha1((key + WEBSOCKET_GUID).encode(), usedforsecurity=False).digest()
+    return base64.b64encode(digest).decode()
 
 
 def _watch(line: _GuardedLine, going: Going) -> None:

@@ -1,8 +1,6 @@
 """The loop of every worker process: show that it lives, advance what is due, and do the periodic work.
 
 It needs only Postgres: without Celery's broker it goes on.
-
-All periodic work is listed by `grep "worker.every(" apps/*/apps.py`.
 """
 
 from __future__ import annotations
@@ -13,12 +11,9 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
@@ -27,6 +22,7 @@ from django.db.backends.signals import connection_created
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
+from apps.periodic_tasks import PERIODIC_TASKS, PeriodicTask
 from apps.rollbacks.engine import known_keys, loop, restore_guard, shared_settings
 from apps.rollbacks.lease import lease
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
@@ -39,23 +35,6 @@ logger = logging.getLogger(__name__)
 AT_ONCE = 8
 BEAT_SECONDS = 4
 FRESH_SECONDS = 15
-
-
-@dataclass(frozen=True)
-class Chore:
-    """Something every worker does now and then in a thread of its own. Safe to do twice or at the same time."""
-
-    name: str
-    every_seconds: float
-    do: Callable[[], Any]
-
-
-CHORES: list[Chore] = []
-
-
-def every(seconds: float, name: str, do: Callable[[], Any]) -> None:
-    """Register a chore; called only from an app's ready()."""
-    CHORES.append(Chore(name, seconds, do))
 
 
 def due() -> list[UUID]:
@@ -108,7 +87,8 @@ class Poll:
         self.beats_at = 0.0
         self.loops = [threading.Thread(target=self._run, name="poll", daemon=True)]
         self.loops += [
-            threading.Thread(target=self._chore, args=[chore], name=chore.name, daemon=True) for chore in CHORES
+            threading.Thread(target=self._run_periodic_task, args=[task], name=task.name, daemon=True)
+            for task in PERIODIC_TASKS
         ]
 
     def start(self) -> None:
@@ -183,17 +163,17 @@ class Poll:
                 self.busy.discard(rollback_id)
             connections.close_all()
 
-    def _chore(self, chore: Chore) -> None:
+    def _run_periodic_task(self, task: PeriodicTask) -> None:
         while not self.stopping.is_set():
             try:
-                chore.do()
+                task.function()
             except DatabaseError as error:
-                log_database_error(logger, error, f"The periodic job “{chore.name}”")
+                log_database_error(logger, error, f"The periodic task “{task.name}”")
             except Exception:
-                logger.exception("The chore “%s” failed; it is done again in %s s.", chore.name, chore.every_seconds)
+                logger.exception("The periodic task “%s” failed; retrying in %s s.", task.name, task.interval_seconds)
             finally:
                 connections.close_all()
-            self.stopping.wait(chore.every_seconds)
+            self.stopping.wait(task.interval_seconds)
 
 
 RUNNING: list[Poll] = []
