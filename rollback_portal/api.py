@@ -37,12 +37,12 @@ from apps.communications.api.updates import router as communications
 from apps.deployments.api.deployments import router as deployments
 from apps.detection.api import router as detection
 from apps.drills.api import router as drills
-from apps.figures.api import router as figures
-from apps.figures.duties.api import router as duties
 from apps.incidents.api.corrections import router as corrections
 from apps.incidents.api.incidents import router as incidents
 from apps.incidents.api.notes import router as notes
 from apps.incidents.api.terms import router as terms
+from apps.metrics.api import router as figures
+from apps.metrics.segregation_of_duties.api import router as duties
 from apps.playbooks.api.documents import router as documents
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
@@ -52,8 +52,8 @@ from apps.rollbacks.api.advice import router as advice
 from apps.rollbacks.api.dry_run import router as trials
 from apps.rollbacks.api.rollbacks import router as rollbacks
 from apps.rollbacks.api.steps import router as steps
-from apps.timeline.answers import Missing, Refused, Unacceptable
 from apps.timeline.api import router as timeline
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 from rollback_portal.api_description import describe
 from rollback_portal.distribution import VERSION
 from rollback_portal.request_body import megabytes_of

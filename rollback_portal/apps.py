@@ -12,7 +12,7 @@ class PortalConfig(AppConfig):
 
     def ready(self) -> None:
         """Load Celery once the settings stand, and say from whom files are taken and what workers do besides."""
-        from apps.accounts.known_senders import is_known
+        from apps.accounts.upload_auth import is_known
         from apps.periodic_tasks import register_periodic_task
         from apps.providers.views.webhooks import get_request_limit
         from rollback_portal import (

@@ -43,7 +43,7 @@ def start_polling(**_: Any) -> None:
     """Poll Postgres from the first moment, whether the broker can be reached or not, and hold lines to providers."""
     lost_threads.watch()
     django.setup()
-    from apps.providers.connections.open_lines import keep_lines
+    from apps.providers.connections.listeners import keep_lines
     from apps.rollbacks.engine.worker import Poll
     from rollback_portal.warm_up import warm_up
 

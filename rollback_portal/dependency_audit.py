@@ -15,14 +15,14 @@ from urllib.parse import quote
 
 from django.conf import settings
 
-from apps.providers import http
-from apps.providers.base import ProviderError
 from rollback_portal.doctor import ERROR, OK, Finding
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import ProviderError
 
 NOT_AUDITED = "unknown"  # beside the levels of doctoring: neither good nor bad, and never taken for good
 CLEAN, FLAWED, INCOMPLETE = 0, 1, 3  # what the command ends with; 2 is a wrong command line
 AT_ONCE = 200  # packages in one question
-LIMITS = http.Limits(total_seconds=30)
+LIMITS = http_client.Limits(total_seconds=30)
 
 
 @dataclass(frozen=True)
@@ -101,17 +101,17 @@ def _advisories(packages: Sequence[Package]) -> list[list[str]]:
     answer = _exchange("POST", "/v1/querybatch", body)
     results = answer.get("results") if isinstance(answer, dict) else None
     if not isinstance(results, list) or len(results) != len(packages):
-        raise http.UnreadableAnswer(f"{_source()} did not answer for every package.")
+        raise http_client.UnreadableAnswer(f"{_source()} did not answer for every package.")
     return [_numbers(result) for result in results]
 
 
 def _numbers(result: Any) -> list[str]:
     if not isinstance(result, dict) or result.get("next_page_token"):
-        raise http.UnreadableAnswer(f"{_source()} did not say everything it knows.")
+        raise http_client.UnreadableAnswer(f"{_source()} did not say everything it knows.")
     try:
         return [str(each["id"]) for each in result.get("vulns") or []]
     except (TypeError, KeyError):
-        raise http.UnreadableAnswer(f"{_source()} named an advisory without a number.") from None
+        raise http_client.UnreadableAnswer(f"{_source()} named an advisory without a number.") from None
 
 
 def _sentence(package: Package, number: str) -> str:
@@ -138,10 +138,10 @@ def _fixes(told: dict[str, Any], name: str) -> Iterator[str]:
 
 def _exchange(method: str, path: str, body: bytes = b"") -> Any:
     headers = {"Content-Type": "application/json"} if body else {}
-    request = http.Request(_source(), method, f"{settings.ADVISORIES_URL}{path}", headers, body)
-    answer = http.send(request, LIMITS)
+    request = http_client.Request(_source(), method, f"{settings.ADVISORIES_URL}{path}", headers, body)
+    answer = http_client.send(request, LIMITS)
     if not answer.ok:
-        raise http.UnreadableAnswer(f"{_source()} answered {answer.status}.")
+        raise http_client.UnreadableAnswer(f"{_source()} answered {answer.status}.")
     return answer.json()
 
 

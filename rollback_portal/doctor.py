@@ -15,13 +15,14 @@ from django.utils import timezone
 from apps.accounts.people.invitations import mail_is_set_up
 from apps.checks.pace import paces
 from apps.demo import people
-from apps.providers.connections import credentials, resealing
+from apps.providers import registry
+from apps.providers.connections import credentials, key_rotation
 from apps.rollbacks.engine import known_keys, shared_settings
 from apps.rollbacks.engine.worker import alive, workers_alive
 from apps.timeline.anchors import webhooks, writer
+from apps.timeline.audit import daily_check
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import is_connection_error, log_database_error
-from apps.timeline.record import daily_check
 from rollback_portal import disk
 from rollback_portal.database_version import major_version, version_error
 from rollback_portal.direct_database import why_pooled
@@ -61,6 +62,7 @@ def examine() -> Iterator[Finding]:
     yield from _disk()
     yield from _webhooks()
     yield from _broker()
+    yield from _check_plugins()
     yield from _settings()
 
 
@@ -232,7 +234,7 @@ def _keys() -> Iterator[Finding]:
         yield Finding(ERROR, str(other))
     try:
         credentials.seal("", "doctor")  # asks for a key also where nothing is stored yet
-        found = resealing.standing()
+        found = key_rotation.standing()
     except credentials.KeysMissing as missing:
         yield Finding(ERROR, str(missing))
         return
@@ -268,6 +270,13 @@ def _broker() -> Iterator[Finding]:
     )
     if policy != "noeviction":
         yield Finding(WARNING, f"The broker evicts ({policy}). Set maxmemory-policy to noeviction.")
+
+
+def _check_plugins() -> Iterator[Finding]:
+    for slug, error in registry.load_plugins().errors.items():
+        yield Finding(
+            ERROR, f"The provider plugin {slug} failed to load and is unavailable. Fix or uninstall it. {error}"
+        )
 
 
 def _settings() -> Iterator[Finding]:

@@ -14,8 +14,8 @@ from psycopg.errors import DiskFull
 
 from apps.accounts import middleware
 from apps.accounts.rest_api import TooOften, problem
-from apps.timeline.answers import Forbidden, Unacceptable
 from apps.timeline.database_errors import is_connection_error
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from rollback_portal.request_body import megabytes_of
 
 log = logging.getLogger("apps.errors")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere, rights_of
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 
 
 class Page(NamedTuple):

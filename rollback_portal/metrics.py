@@ -31,9 +31,9 @@ from apps.rollbacks.engine.worker import workers_alive
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE, RollbackState
 from apps.timeline.anchors import writer
+from apps.timeline.audit import daily_check
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.record import daily_check
 from rollback_portal import disk
 from rollback_portal.distribution import VERSION
 from rollback_portal.health import broker

@@ -67,7 +67,7 @@ INSTALLED_APPS = [
     "apps.rollbacks",
     "apps.detection",
     "apps.communications",
-    "apps.figures",
+    "apps.metrics",
     "apps.postmortems",
     "apps.drills",
     "apps.getting_started",
@@ -110,7 +110,7 @@ TEMPLATES = [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
-                "rollback_portal.frame.frame",
+                "rollback_portal.context_processors.frame",
             ],
         },
     }

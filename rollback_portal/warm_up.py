@@ -4,8 +4,6 @@ Postgres ends a session that is idle in a transaction for 15 seconds. On a slow 
 for the first `reverse()` takes longer than that. Any write can reach such code through an event listener.
 """
 
-import logging
-
 import holidays
 from django.template import engines
 from django.urls import get_resolver
@@ -14,8 +12,6 @@ from apps.accounts.time_zones import known_zones
 from apps.playbooks.definition import catalogue
 from apps.playbooks.shipped import shipped
 
-logger = logging.getLogger(__name__)
-
 
 def warm_up() -> None:
     """Load the URLconf, template libraries, time zones, holidays, providers and shipped playbooks. No queries."""
@@ -23,9 +19,5 @@ def warm_up() -> None:
     engines.all()
     known_zones()
     holidays.list_supported_countries(include_aliases=False)  # imports one module per country
-    try:
-        catalogue.installed()
-        shipped()
-    except Exception:
-        # A broken provider package must not stop `freeze` or a worker. The error is raised again where it is used.
-        logger.exception("Could not preload the providers and shipped playbooks.")
+    catalogue.installed()
+    shipped()

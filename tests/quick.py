@@ -28,7 +28,7 @@ SYSTEM_PATHS = (
     "tests/benchmarks",
     "tests/faults",
     "tests/instance",
-    "tests/look",
+    "tests/visual",
     "tests/providers/cluster",
     "tests/providers/test_prometheus_itself.py",
     "tests/released",
@@ -46,8 +46,8 @@ TEST_DIRECTORIES = {
     "bin": "tests/instance",
     "pipelines": "tests/client",
     "playbooks": "tests/playbooks",
-    "static": "tests/look",
-    "docs": "tests/house",
+    "static": "tests/visual",
+    "docs": "tests/conventions",
 }
 
 
@@ -105,8 +105,12 @@ def directory_for(changed_path: str) -> str | None:
 def priority(test_file: str, changed_paths: Sequence[str]) -> int:
     """Return 0 for a changed test file or one named after changed code, 1 for the rest of a changed app, else 2."""
     related = [path for path in changed_paths if directory_for(path) == directory_for(test_file)]
-    # apps/providers/vercel/provider.py matches test_vercel.py and test_vercel_builds.py.
-    names = {PurePosixPath(PurePosixPath(path).parts[2]).stem for path in related if path.startswith("apps/")}
+    # apps/providers/adapters/vercel/provider.py matches test_vercel.py and test_vercel_builds.py.
+    names = {
+        PurePosixPath(PurePosixPath(path.replace("/adapters/", "/")).parts[2]).stem
+        for path in related
+        if path.startswith("apps/")
+    }
     stem = f"{PurePosixPath(test_file).stem}_"
     if test_file in changed_paths or any(stem.startswith(f"test_{name}_") for name in names):
         return 0

@@ -16,7 +16,7 @@ from typing import Any
 from django.db import DatabaseError, connection, connections, transaction
 from django.db.backends.postgresql.base import DatabaseWrapper
 
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 NO_ANSWER = {"40P01": "a deadlock", "55P03": "a lock that did not come", "57014": "a statement that took too long"}
 # Far beyond what a race takes on a busy machine; Postgres itself finds a deadlock after a second.

@@ -14,12 +14,12 @@ TOGETHER = (
     "tests/security/test_matrix.py",
     "tests/providers/simulators/test_vercel_command_line.py",
     "tests/providers/cluster/",
-    "tests/look/",
+    "tests/visual/",
     "tests/faults/test_tier0.py",
     "tests/released/",
     "tests/instance/test_record_rights.py",
     "tests/rollbacks/test_library.py",
-    "tests/house/",
+    "tests/conventions/",
 )
 
 

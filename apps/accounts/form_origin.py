@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 
 from apps.accounts.models import Person
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 FIELD = "form_organisation"
 HEADER = "X-Organisation"  # what a live page says when it asks for news

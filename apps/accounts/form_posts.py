@@ -10,8 +10,8 @@ from django.db import connection
 from django.forms import BaseForm, Form
 
 from apps.accounts.models import Person
-from apps.timeline.answers import Refused, Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Refused, Unacceptable
 
 
 @contextmanager

@@ -11,11 +11,11 @@ from django.db import connection
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding
+from apps.accounts.permission_codes import ADMINISTER, SCOPED
 from apps.accounts.permissions import ORGANISATION, forget_rights, rights_of
-from apps.accounts.places import ENVIRONMENT, SERVICE
-from apps.accounts.rights import ADMINISTER, SCOPED
+from apps.accounts.scopes import ENVIRONMENT, SERVICE
 from apps.accounts.standard_roles import STANDARD_ROLES
-from apps.timeline.answers import Forbidden
+from apps.timeline.exceptions import Forbidden
 
 Wanted = tuple[str, str, str]  # "app.model", the id of the thing, the right
 

@@ -12,7 +12,7 @@ from django.db.models import Model
 from django.utils import timezone
 
 from apps.accounts import grants, sessions
-from apps.accounts.controls import GUARDED, Loosening, agreement_needed
+from apps.accounts.dual_control import GUARDED, Loosening, agreement_needed
 from apps.accounts.events import (
     CONTACT_CHANGED,
     INVITATION_TAKEN_BACK,
@@ -26,13 +26,13 @@ from apps.accounts.events import (
 )
 from apps.accounts.grants import gained_by, refuse_raising_oneself
 from apps.accounts.models import Membership, Organisation, Person, Role, RoleHolding, User
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.phones import phone_of
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import forget_rights, may
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.time_zones import known_zones
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.phones import phone_of
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 
 UNDONE_WITHIN = timedelta(days=7)

@@ -9,9 +9,9 @@ from django.db import transaction
 from apps.accounts import grants
 from apps.accounts.events import INVITATION_DECLINED, PERSON_JOINED
 from apps.accounts.models import Membership, Person, User
-from apps.timeline.answers import Missing
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Missing
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import record
 
 
 def invitations_of(user: User) -> list[Person]:

@@ -27,10 +27,10 @@ from apps.accounts.models import Membership, Person, User
 from apps.accounts.requests import Request, account_of
 from apps.accounts.rest_api import problem, problem_of
 from apps.accounts.time_zones import known_zones
-from apps.timeline.answers import Forbidden, Missing, Refused
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Forbidden, Missing, Refused
 from apps.timeline.isolation import row_security
 from apps.timeline.live import stream
-from apps.timeline.log import record
 
 CHOSEN_ORGANISATION = "organisation"  # the session's key
 

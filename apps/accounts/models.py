@@ -6,7 +6,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models.functions import Lower
 
-from apps.accounts.rights import DEEDS
+from apps.accounts.permission_codes import DEEDS
 from apps.timeline.ids import new_id
 from apps.timeline.isolation.foreign_keys import OrganisationRow, WithinOrganisation
 

@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 from django.db import connection
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.places import ENVIRONMENT, SERVICE, Place, place_of
-from apps.accounts.rights import DEEDS, EVERY, SCOPED, SEE_INTERNAL
-from apps.timeline.answers import YES, Answer, no
-from apps.timeline.log import SYSTEM
+from apps.accounts.permission_codes import DEEDS, EVERY, SCOPED, SEE_INTERNAL
+from apps.accounts.scopes import ENVIRONMENT, SERVICE, Place, place_of
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import YES, Answer, no
 
 ORGANISATION = "accounts.organisation"
 Granted = dict[tuple[str, str], frozenset[str]]  # ("app.model", its id): rights

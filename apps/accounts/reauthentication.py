@@ -24,7 +24,7 @@ from django.urls import reverse
 from django.utils.http import url_has_allowed_host_and_scheme
 
 from apps.accounts import sessions
-from apps.timeline.answers import Forbidden
+from apps.timeline.exceptions import Forbidden
 
 PENDING = "pending_form"  # the session's keys
 ASKED_BY_SERVICE = "asked_by_service"

@@ -20,9 +20,9 @@ from django.utils import timezone
 
 from apps.accounts.events import SESSIONS_ENDED
 from apps.accounts.models import Person, Token, User
+from apps.timeline.audit_log import record
 from apps.timeline.event_kinds import Kind
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import record
 
 BEGUN = "begun_at"  # the session's key: when somebody signed in, in seconds since 1970
 

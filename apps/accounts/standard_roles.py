@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from apps.accounts.rights import (
+from apps.accounts.permission_codes import (
     APPROVE,
     APPROVE_DESTRUCTION,
     APPROVE_RESTORES,

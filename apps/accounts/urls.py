@@ -4,7 +4,7 @@ from django.urls import path
 
 from apps.accounts.access import views as access_views
 from apps.accounts.access_review import views as review_views
-from apps.accounts.lists.views import bring_list
+from apps.accounts.bulk_import.views import bring_list
 from apps.accounts.on_call import views as on_call_views
 from apps.accounts.on_call import working_days_views
 from apps.accounts.on_call.holiday_list import HOLIDAYS

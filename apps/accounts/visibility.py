@@ -13,10 +13,10 @@ from uuid import UUID
 from django.db.models import Model, Q, QuerySet
 
 from apps.accounts.models import Grant, Person
+from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.accounts.permissions import places_with, rights_of
-from apps.accounts.places import ENVIRONMENT, SERVICE, WHOLE, Place, place_of
-from apps.accounts.rights import SEE, SEE_INTERNAL
-from apps.timeline.log import SYSTEM
+from apps.accounts.scopes import ENVIRONMENT, SERVICE, WHOLE, Place, place_of
+from apps.timeline.audit_log import SYSTEM
 
 Rows = TypeVar("Rows", bound=QuerySet[Any])
 Ids = frozenset[UUID]

@@ -11,18 +11,18 @@ class ApprovalsConfig(AppConfig):
 
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.controls import agreement_comes_from, when_agreed
+        from apps.accounts.dual_control import agreement_comes_from, when_agreed
+        from apps.accounts.permission_codes import SEE_INTERNAL
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.rights import SEE_INTERNAL
         from apps.accounts.roles.unfilled import offer_needs
         from apps.approvals import control_changes, rule_lifecycle
         from apps.approvals.break_glass import lifecycle as break_glass
-        from apps.approvals.questions import expiry, lapsed_votes
-        from apps.approvals.questions.lifecycle import when_decided
+        from apps.approvals.requests import expiry, lapsed_votes
+        from apps.approvals.requests.lifecycle import when_decided
         from apps.approvals.rules import deciders, needed_roles, standard_rules
         from apps.periodic_tasks import register_periodic_task
-        from apps.timeline.log import event_recorded
+        from apps.timeline.audit_log import event_recorded
 
         # Events: after the commit of each one. A new organisation gets the rules that everybody starts with; whoever
         # leaves frees their seats.

@@ -13,12 +13,12 @@ from typing import Any
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import may
 from apps.approvals.permissions import role_names
+from apps.approvals.rules.evaluation import Ruling, rule_for
 from apps.approvals.rules.procedures import Procedure, procedures_of
-from apps.approvals.rules.ruling import Ruling, rule_for
 from apps.approvals.rules.seats import listed, seats
 from apps.approvals.rules.vocabulary import QUESTIONS, SEVERITIES
 from apps.approvals.voters.unfilled_seats import unfilled
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @dataclass(frozen=True)

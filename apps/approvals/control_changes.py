@@ -1,6 +1,6 @@
 """One more person agrees to whatever loosens who must agree, and everybody who holds that right is told.
 
-`apps.accounts.controls` is where a deed says that it loosens something. Tightening asks nobody.
+`apps.accounts.dual_control` is where a deed says that it loosens something. Tightening asks nobody.
 """
 
 from __future__ import annotations
@@ -14,23 +14,23 @@ from django.db import OperationalError, transaction
 from django.db.models import Model, QuerySet
 from django.db.models.functions import Now
 
-from apps.accounts.controls import DEEDS, Loosening, Waiting
+from apps.accounts.dual_control import DEEDS, Loosening, Waiting
 from apps.accounts.events import PERSON_DEACTIVATED, ROLE_CHANGED, ROLE_TAKEN
 from apps.accounts.models import Grant, Person, Role, RoleHolding
-from apps.accounts.people.second_accounts import COMMAND, alike_around
+from apps.accounts.people.duplicate_accounts import COMMAND, alike_around
+from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.accounts.permissions import roles_that_may
-from apps.accounts.rights import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.approvals import events
 from apps.approvals.models import ControlChange, Question
 from apps.approvals.outdated_questions import hold_rules
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.consequences import Fact
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.handlers import Fact
 from apps.approvals.rules.deciders import deciders
-from apps.approvals.rules.ruling import Own, rule_for
+from apps.approvals.rules.evaluation import Own, rule_for
 from apps.approvals.rules.seats import listed
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
 
 KIND = "control.change"

@@ -13,10 +13,10 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.rules.evaluation import Own, Ruling, rule_in
 from apps.approvals.rules.matching import Situation
-from apps.approvals.rules.ruling import Own, Ruling, rule_in
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 LOCK = "SELECT {}(hashtext('approval-rules'), hashtext(%s))"
 

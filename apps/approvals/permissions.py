@@ -12,14 +12,14 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Person, Role
-from apps.accounts.rights import DEEDS
+from apps.accounts.permission_codes import DEEDS
 from apps.approvals.models import Question, Seat
 from apps.approvals.rules.seats import listed
 from apps.approvals.voters.involvement import why_not_alone
 from apps.approvals.voters.unfilled_seats import least_needed
 from apps.approvals.voters.voters import Seated, Voter, free_seats, voter
-from apps.timeline.answers import YES, Answer, no
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import YES, Answer, no
 
 
 def may_vote(person: Person | None, question: Question, *, now: datetime) -> Answer:

@@ -14,8 +14,8 @@ from django.utils import timezone
 from apps.approvals.models import Question, Seat, Vote
 from apps.approvals.permissions import role_names
 from apps.approvals.question_times import clocks, debts_of, ladder_of
-from apps.approvals.questions.consequences import facts_of
-from apps.approvals.questions.reminders import reminded, unreached
+from apps.approvals.requests.handlers import facts_of
+from apps.approvals.requests.reminders import reminded, unreached
 from apps.approvals.rules.seats import listed
 from apps.approvals.substitutes import standing_by
 from apps.approvals.voters import involvement

@@ -13,18 +13,18 @@ from uuid import UUID
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.controls import Loosening, agreement_needed
+from apps.accounts.dual_control import Loosening, agreement_needed
 from apps.accounts.models import Organisation, Role
+from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, APPROVE
 from apps.approvals import events
 from apps.approvals.models import Rule
 from apps.approvals.outdated_questions import hold_for_change, take_back_outdated
 from apps.approvals.rules.loosening import loosened
 from apps.approvals.rules.validation import read
 from apps.approvals.rules.wording import says
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 
 @transaction.atomic

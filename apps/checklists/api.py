@@ -9,9 +9,9 @@ from django.urls import reverse
 from ninja import Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item, Tick
 from apps.checklists.states import BECOMES

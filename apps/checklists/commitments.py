@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from uuid import UUID
 
-from apps.accounts.places import place_of
+from apps.accounts.scopes import place_of
 from apps.checklists.events import CLOSED_OUTSIDE
 from apps.checklists.models import Item
 from apps.incidents.commitments import Pledge

@@ -16,8 +16,8 @@ from apps.checklists.permissions import may_tick
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, move
 from apps.incidents.models import Incident
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Unacceptable
 
 ITEM_LIMIT = 500  # characters of what is to be done
 TEXT_LIMIT = 4000  # characters of a note, and of evidence

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import TICK
 from apps.accounts.permissions import may
-from apps.accounts.rights import TICK
 from apps.checklists.models import Item
-from apps.timeline.answers import Answer
+from apps.timeline.exceptions import Answer
 
 
 def may_tick(by: Any, item: Item) -> Answer:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 if TYPE_CHECKING:
     from apps.checklists.models import Item

@@ -10,16 +10,16 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import seen_by
 from apps.checklists import lifecycle
 from apps.checklists.models import Item
 from apps.checklists.permissions import may_tick
 from apps.checklists.states import DONE, NOT_APPLICABLE, UNDONE
 from apps.incidents.page.situation import strip
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 RESULTS = ((DONE, "Done"), (NOT_APPLICABLE, "Not applicable"), (UNDONE, "Still open after all"))
 

@@ -14,8 +14,8 @@ from typing import Any
 from urllib.parse import urljoin, urlsplit
 
 from apps.deployments.models import Environment
-from apps.providers import http
-from apps.providers.base import ProviderError
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import ProviderError
 
 CHECK_SECONDS = 5.0
 CHECK_BYTES = 64 * 1024
@@ -24,7 +24,7 @@ AT_ONCE = 64  # requests to the outside at the same time, over all environments
 MOST_REQUESTS = 30  # of one round
 ENOUGH = 20  # requests that a share of failures is told by
 METHODS = frozenset({"GET", "HEAD", "POST"})
-LIMITS = http.Limits(CHECK_SECONDS, CHECK_BYTES, cut=True, public_ports=frozenset({443}))
+LIMITS = http_client.Limits(CHECK_SECONDS, CHECK_BYTES, cut=True, public_ports=frozenset({443}))
 
 Reading = tuple[str, str]
 
@@ -50,7 +50,7 @@ class Asked:
     """One request as a visitor makes it, and its end: an answer, or the sentence that says why there is none."""
 
     url: str
-    answer: http.Answer | None
+    answer: http_client.Answer | None
     problem: str = ""
     was_looked_up: bool = True  # False: its name is not known from here, which says nothing about the service
 
@@ -136,7 +136,7 @@ def visit(url: str) -> Asked:
     """Ask an address as a visitor does, over a connection of its own. Never raises."""
     try:
         return Asked(url, ask(url))
-    except http.NameUnknown as error:
+    except http_client.NameUnknown as error:
         return Asked(url, None, str(error), was_looked_up=False)
     except ProviderError as error:
         return Asked(url, None, str(error))
@@ -155,11 +155,13 @@ def _share_that_fails(environment: Environment, limit: float) -> Result:
     return Result(percent <= limit, text, ((mark, text),), failing_percent=percent)
 
 
-def ask(url: str, method: str = "GET", limits: http.Limits = LIMITS) -> http.Answer:
+def ask(url: str, method: str = "GET", limits: http_client.Limits = LIMITS) -> http_client.Answer:
     """Exchange one request without credentials. Raises ProviderError with a sentence."""
     shown = urlsplit(url)
-    request = http.Request(shown.netloc or url[:100], method, url, {"Accept": "*/*", "Cache-Control": "no-cache"})
-    return http.send(request, limits)
+    request = http_client.Request(
+        shown.netloc or url[:100], method, url, {"Accept": "*/*", "Cache-Control": "no-cache"}
+    )
+    return http_client.send(request, limits)
 
 
 def found(value: Any, wanted: Any) -> bool:
@@ -169,7 +171,7 @@ def found(value: Any, wanted: Any) -> bool:
     return isinstance(value, bool) == isinstance(wanted, bool) and bool(value == wanted)
 
 
-def _judge(answer: http.Answer, check: Mapping[str, Any]) -> list[Reading]:
+def _judge(answer: http_client.Answer, check: Mapping[str, Any]) -> list[Reading]:
     readings = [_status(answer, check.get("status"))]
     if text := str(check.get("contains") or ""):
         there = text in answer.body.decode("utf-8", "replace")
@@ -185,12 +187,12 @@ def _judge(answer: http.Answer, check: Mapping[str, Any]) -> list[Reading]:
     return readings
 
 
-def _status(answer: http.Answer, wanted: Any) -> Reading:
+def _status(answer: http_client.Answer, wanted: Any) -> Reading:
     right = answer.status == int(wanted) if wanted else answer.ok
     return _reading(right, f"answered {answer.status}", f"answered {answer.status}, wanted {wanted or '2xx'}")
 
 
-def _json(answer: http.Answer, wanted: Any) -> Reading:
+def _json(answer: http_client.Answer, wanted: Any) -> Reading:
     try:
         value = json.loads(answer.body)
     except (ValueError, RecursionError):
@@ -214,7 +216,7 @@ def _quoted(text: Any) -> str:
     return "absent" if text is None else f"“{str(text)[:SHOWN]}”"
 
 
-def _sentence(url: str, answer: http.Answer, readings: tuple[Reading, ...]) -> str:
+def _sentence(url: str, answer: http_client.Answer, readings: tuple[Reading, ...]) -> str:
     wrong = [text for mark, text in readings if mark == "failed"]
     place = urlsplit(url).path or "/"
     return f"{place} {'; '.join(wrong or [readings[0][1]])} in {answer.seconds * 1000:.0f} ms."

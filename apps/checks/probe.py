@@ -17,10 +17,10 @@ from django.db import connection, transaction
 from apps.checks import events, http, readings, served_version
 from apps.checks.models import Probe, ProbeRound
 from apps.deployments.models import Environment
-from apps.deployments.production.witnesses import believe_addresses
+from apps.deployments.production.live_sync import believe_addresses
 from apps.incidents.models import Incident
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 
 EVERY_SECONDS, LEAST_SECONDS = 10.0, 2.0
 # How often an environment is to be asked: SQL about the row `e`, for whatever somebody has written there.

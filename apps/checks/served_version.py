@@ -9,8 +9,8 @@ from typing import Any
 from apps.checks import http
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.versions import is_same
-from apps.providers.base import ProviderError
-from apps.providers.http import Answer
+from rollback_portal.sdk.contract import ProviderError
+from rollback_portal.sdk.http_client import Answer
 
 SATISFIED, NOT_YET, UNREADABLE = "satisfied", "not_yet", "unreadable"
 

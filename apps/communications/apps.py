@@ -19,8 +19,8 @@ class CommunicationsConfig(AppConfig):
 
     def _after_questions(self) -> None:
         """Questions: when the last vote decides one of them, and how people hear of them."""
-        from apps.approvals.questions.lifecycle import when_decided
-        from apps.approvals.questions.reminders import offer_ways
+        from apps.approvals.requests.lifecycle import when_decided
+        from apps.approvals.requests.reminders import offer_ways
         from apps.communications.maintenance import approval as maintenance_approval
         from apps.communications.notifications import dispatcher, reachability
         from apps.communications.updates import approval
@@ -36,7 +36,7 @@ class CommunicationsConfig(AppConfig):
         from apps.communications.subscribers import mailing
         from apps.providers.connections.webhooks import hook_received
         from apps.rollbacks.planning import approved_plan
-        from apps.timeline.log import event_recorded
+        from apps.timeline.audit_log import event_recorded
 
         approved_plan.offer_calls(role_mentions.called_by_step)  # whom “@role” calls in the messages of runs
         event_recorded.connect(dispatcher.listen, dispatch_uid="communications.telling")
@@ -47,7 +47,7 @@ class CommunicationsConfig(AppConfig):
     def _periodically(self) -> None:
         """Periodic work: every worker, each so many seconds."""
         from apps.communications.chat import live_messages
-        from apps.communications.notifications import alarms, delivery, relapses, run_news, stopped_runs
+        from apps.communications.notifications import alarms, delivery, follow_up_alerts, run_news, stopped_runs
         from apps.communications.subscribers import maintenance_news, subscriptions
         from apps.periodic_tasks import register_periodic_task
 
@@ -56,7 +56,7 @@ class CommunicationsConfig(AppConfig):
         register_periodic_task("page on-call responders", alarms.page_on_call, interval_seconds=3)
         register_periodic_task("announce run progress", run_news.tell, interval_seconds=2)
         register_periodic_task("notify about stopped runs", stopped_runs.call_people, interval_seconds=2)
-        register_periodic_task("warn of failed follow-up checks", relapses.warn, interval_seconds=5)
+        register_periodic_task("warn of failed follow-up checks", follow_up_alerts.warn, interval_seconds=5)
         register_periodic_task("announce maintenance", maintenance_news.tell_of_maintenance, interval_seconds=5)
         register_periodic_task("delete unconfirmed subscribers", subscriptions.tidy, interval_seconds=600)
 
@@ -85,6 +85,6 @@ class CommunicationsConfig(AppConfig):
     def _when_somebody_is_erased(self) -> None:
         """People: what goes with somebody who is erased."""
         from apps.accounts.people.erasure import forget_with_person
-        from apps.communications.notifications import traces
+        from apps.communications.notifications import erasure
 
-        forget_with_person(traces.forget)
+        forget_with_person(erasure.forget)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
-from apps.accounts.rights import COMMUNICATE
 from apps.incidents.models import Incident
-from apps.timeline.answers import Answer
+from apps.timeline.exceptions import Answer
 
 
 def may_tell(by: Any, incident: Incident) -> Answer:

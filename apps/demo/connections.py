@@ -13,7 +13,7 @@ from apps.deployments.models import Environment
 from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 
 def connect(organisation: Organisation, slug: str, about: Mapping[str, Any]) -> Connection:

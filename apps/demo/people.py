@@ -10,7 +10,7 @@ from apps.accounts import grants, sessions
 from apps.accounts.events import PERSON_DEACTIVATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
 from apps.demo.world import TEAMS
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 
 
 def is_demo(database: str = "default") -> bool:

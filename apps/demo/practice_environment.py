@@ -16,7 +16,7 @@ from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 STAGING = "staging"
 PRACTISING = {"pulse": ("v1.2.2", "v1.2.3")}  # whose releases are there, the newest last

@@ -19,7 +19,7 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, User
-from apps.accounts.rights import APPROVE_RESTORES
+from apps.accounts.permission_codes import APPROVE_RESTORES
 from apps.accounts.roles import changes
 from apps.approvals.rules.standard_rules import give_rules
 from apps.checks.models import ProbeRound
@@ -37,7 +37,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_shipped
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 PASSWORD_FILE, SIGN_INS_FILE = "demo-password", "demo-sign-ins.txt"
 HISTORY = timedelta(minutes=25)

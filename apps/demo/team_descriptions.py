@@ -11,11 +11,11 @@ from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Organisation, Person, Role
 from apps.accounts.on_call import rotations, working_days
 from apps.demo.terms import CALLED_AS, TERMS, Terms
-from apps.deployments import lifecycle, occupancy, service_description
+from apps.deployments import lifecycle, reservations, service_description
 from apps.deployments.models import Environment
 from apps.deployments.releases import windows
 from apps.incidents import terms
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 
 def say(organisation: Organisation, environment: Environment, people: Mapping[str, Person]) -> None:
@@ -35,7 +35,7 @@ def say(organisation: Organisation, environment: Environment, people: Mapping[st
     if said.staging:
         staging = lifecycle.create_environment(environment.service, by=SYSTEM, name="staging", kind="staging")
         until = timezone.now() + timedelta(hours=3)
-        occupancy.take(staging, by=people["technical-lead"], reason=said.staging, until=until)
+        reservations.take(staging, by=people["technical-lead"], reason=said.staging, until=until)
 
 
 def say_late(organisation: Organisation) -> None:

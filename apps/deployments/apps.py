@@ -11,14 +11,14 @@ class DeploymentsConfig(AppConfig):
 
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.accounts.controls import when_agreed
+        from apps.accounts.dual_control import when_agreed
+        from apps.accounts.permission_codes import SEE
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.rights import SEE
-        from apps.approvals.questions.lifecycle import when_decided
+        from apps.approvals.requests.lifecycle import when_decided
         from apps.deployments import lifecycle, permissions, pickers
-        from apps.deployments.freezes import by_reach, held_runs, lifting
-        from apps.deployments.production import host_watch, leading_to_production, remembered_places
+        from apps.deployments.freezes import held_runs, lifting, shared_accounts
+        from apps.deployments.production import account_history, host_watch, shared_connections
         from apps.deployments.releases import redeployment
         from apps.deployments.targets import probe as target_probe
         from apps.periodic_tasks import register_periodic_task
@@ -31,8 +31,8 @@ class DeploymentsConfig(AppConfig):
         when_decided(redeployment.KIND, granted=redeployment.grant, facts=redeployment.facts)
 
         # Connections: what production has reached is remembered, freezes follow, and their pages say where they lead.
-        offer_around(by_reach.around_a_change)
-        offer_remarks(leading_to_production.remarks)
+        offer_around(shared_accounts.around_a_change)
+        offer_remarks(shared_connections.remarks)
 
         # Pickers: what forms let people choose from.
         offer_picker("services", pickers.services, to=lambda person: may_somewhere(person, SEE))
@@ -45,7 +45,7 @@ class DeploymentsConfig(AppConfig):
         hook_received.connect(host_watch.hear, dispatch_uid="deployments.host_watch")
 
         # Controls: what is production no longer, once somebody else has agreed.
-        when_agreed(remembered_places.RELEASE, remembered_places.release_agreed)
+        when_agreed(account_history.RELEASE, account_history.release_agreed)
         when_agreed(lifecycle.OTHER_KIND, lifecycle.change_kind_agreed)
 
         register_periodic_task("poll hosting providers", host_watch.look_due, interval_seconds=2)

@@ -9,18 +9,18 @@ from typing import Any
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.clock_times import instant
-from apps.accounts.lists.kinds import Asked, Cells, Entry, Judge, Kind
-from apps.accounts.lists.table import Column
+from apps.accounts.bulk_import.kinds import Asked, Cells, Entry, Judge, Kind
+from apps.accounts.bulk_import.table import Column
+from apps.accounts.local_times import instant
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.datetimes import moment_of
+from apps.accounts.parsing.name_lists import words_of
+from apps.accounts.parsing.whitespace import shown
+from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.pickers.form_fields import PickOne
 from apps.accounts.pickers.registry import picker
-from apps.accounts.rights import REGISTER_DEPLOYMENTS
 from apps.accounts.time_zones import zone_of
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.blanks import shown
-from apps.accounts.typed.moments import moment_of
-from apps.accounts.typed.name_lists import words_of
 from apps.deployments import lifecycle, permissions, validation
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.versions import spellings

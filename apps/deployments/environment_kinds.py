@@ -6,7 +6,7 @@ from django.db.models import Q
 
 from apps.approvals.rules.matching import OTHERS
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 _ELSEWHERE = rf"^\s*({'|'.join(sorted(OTHERS))})\s*$"
 

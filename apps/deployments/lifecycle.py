@@ -8,20 +8,21 @@ from typing import Any
 
 from django.db import IntegrityError, transaction
 
-from apps.accounts.controls import Loosening, agreement_needed
+from apps.accounts.dual_control import Loosening, agreement_needed
 from apps.accounts.models import Organisation, Person
-from apps.accounts.rights import APPROVE, APPROVE_RESTORES
+from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.approvals.rules.matching import is_production
 from apps.deployments import events, permissions, validation
 from apps.deployments.environment_kinds import kind_of
-from apps.deployments.freezes.by_reach import hold_what_is_shared
 from apps.deployments.freezes.kill_switch import begin_under_freezes, hold
 from apps.deployments.freezes.lifecycle import freeze
 from apps.deployments.freezes.lifting import ask_to_lift, lift
+from apps.deployments.freezes.shared_accounts import hold_what_is_shared
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.deployments.plans import known_plan
+from apps.deployments.production.account_history import remember
 from apps.deployments.production.live_release import (
     REGISTRATION,
     goes_live,
@@ -31,12 +32,11 @@ from apps.deployments.production.live_release import (
     went_live,
     why_not_live,
 )
-from apps.deployments.production.remembered_places import remember
-from apps.deployments.production.witnesses import host_tells
+from apps.deployments.production.live_sync import host_tells
 from apps.deployments.service_description import change_service
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 
 OTHER_KIND = "environment.kind"
 

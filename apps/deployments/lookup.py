@@ -9,7 +9,7 @@ from django.db.models import Q
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.deployments.models import Environment, Service
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 def service_named(request: Request, text: str) -> Service:

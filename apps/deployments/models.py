@@ -9,7 +9,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import F, Q
 
-from apps.accounts.rights import DEEDS, SCOPED
+from apps.accounts.permission_codes import DEEDS, SCOPED
 from apps.accounts.visibility import seen_by
 from apps.approvals.rules.matching import is_production
 from apps.timeline.isolation.foreign_keys import OneWithinOrganisation, OrganisationRow, WithinOrganisation

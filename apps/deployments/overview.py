@@ -12,7 +12,7 @@ from django.db.models.functions import Coalesce
 from apps.accounts.visibility import EVERYTHING, Sight, within
 from apps.deployments.environment_kinds import elsewhere
 from apps.deployments.models import Deployment, Environment, Pin, Service
-from apps.deployments.production.statement import Statement, state
+from apps.deployments.production.live_status import Statement, state
 from apps.deployments.targets.candidates import state_of
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.rights import ADMINISTER, FREEZE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.visibility import EVERYTHING, Sight, inside_of, sight_of
-from apps.timeline.answers import YES, Answer, no
+from apps.timeline.exceptions import YES, Answer, no
 
 
 def may_describe(person: Any) -> Answer:

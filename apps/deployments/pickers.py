@@ -9,9 +9,9 @@ from uuid import UUID
 from django.db.models import Case, F, Max, Q, QuerySet, Value, When
 from django.utils import timezone
 
+from apps.accounts.permission_codes import SEE
 from apps.accounts.pickers.picker import SHOWN, Choice, Rows, Several
 from apps.accounts.pickers.spelling import legible
-from apps.accounts.rights import SEE
 from apps.accounts.visibility import sight_of, within
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.permissions import may_freeze, releases_seen_by

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from apps.deployments.models import Deployment, Environment
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @dataclass(frozen=True)

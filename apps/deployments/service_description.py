@@ -12,8 +12,8 @@ from django.db import transaction
 from apps.accounts.visibility import sees
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Part, Service
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 MOST = 50  # parts of one service, and things it depends on
 _ADDRESS = re.compile(r"https?://[^\s<>\"]+\Z")

@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from apps.accounts.lists.views import bring_list
+from apps.accounts.bulk_import.views import bring_list
 from apps.deployments.deployment_list import DEPLOYMENTS
 from apps.deployments.views import (
     freezes,

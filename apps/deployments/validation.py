@@ -11,10 +11,10 @@ from typing import Any
 from django.utils import timezone
 
 from apps.deployments.connection_roles import ROLES
-from apps.providers import outbound
 from apps.providers.models import Connection
 from apps.providers.registry import provider
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.network import egress_policy
 
 RESERVED = {"new"}  # they would hide pages
 PUBLIC_PORTS = frozenset({443})  # checks ask this address, under the same limits; OUTBOUND_ALLOW opens others
@@ -70,8 +70,8 @@ def public_url(value: str) -> str:
     value = text(value, "public_url", limit=500, required=False).rstrip("/")
     if value:
         try:
-            outbound.check_address(value, public_ports=PUBLIC_PORTS)
-        except outbound.AddressRefused as refused:
+            egress_policy.check_address(value, public_ports=PUBLIC_PORTS)
+        except egress_policy.AddressRefused as refused:
             raise Unacceptable(str(refused), code="address_not_allowed", field="public_url")
     return value
 

@@ -11,8 +11,8 @@ from apps.detection import events
 from apps.detection.models import Alarm, UserReport
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 
 LATELY = timedelta(hours=1)  # what users reported before belongs to the incident as well
 OLDEST = timedelta(days=1)  # a signal that says it began earlier than that counts from now

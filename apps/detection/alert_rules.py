@@ -9,16 +9,16 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.models import AlertRule
 from apps.incidents.terms import severity_named
-from apps.providers.alerts import LONGEST_LABEL, plain
 from apps.providers.models import Connection
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.alerts import LONGEST_LABEL, plain
 
 MOST_LABELS = 10
 

@@ -22,10 +22,11 @@ from apps.detection.alert_rules import fitting
 from apps.detection.models import Alert, AlertRule
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.providers import alerts, registry
+from apps.providers import registry
 from apps.providers.models import Connection
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.event_kinds import Kind
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk import alerts
 
 INSERT_BATCH_SIZE = 2000
 # bulk_update() builds a CASE branch for each row, which is too slow for thousands.

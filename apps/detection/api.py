@@ -7,16 +7,16 @@ from typing import Annotated, Any
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import seen_by
 from apps.deployments.models import Environment, Service
 from apps.detection import (
     alert_rules,
-    involvement,
+    conflict_of_interest,
+    pre_approvals,
     signals_page,
-    standing_agreements,
     user_reports,
     verdicts,
     watches,
@@ -26,7 +26,7 @@ from apps.detection.trigger import MODES
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 router = Router(tags=["signals"])
 
@@ -126,7 +126,7 @@ def create_standing_agreement(request: Request, id: str, body: NewAgreement) -> 
     """Those are asked who must approve a start there; it counts once all of them have."""
     rest_api.require_scope(request, rest_api.WRITE)
     person, watch = rest_api.person_of(request), _watch(request, id)
-    standing_agreements.ask(watch, by=person, days=body.days, every_minutes=body.every_minutes)
+    pre_approvals.ask(watch, by=person, days=body.days, every_minutes=body.every_minutes)
     return Status(201, signals_page.as_json(signals_page.watched(watch, person)))
 
 
@@ -135,9 +135,9 @@ def delete_standing_agreement(request: Request, id: str) -> Status:
     """At once; a run that has started continues."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.person_of(request)
-    if (agreement := standing_agreements.of(_watch(request, id))) is None:
+    if (agreement := pre_approvals.of(_watch(request, id))) is None:
         raise Missing("There is no automatic start to stop.")
-    standing_agreements.end(agreement, by=person, because="somebody ended it")
+    pre_approvals.end(agreement, by=person, because="somebody ended it")
     return Status(204, None)
 
 
@@ -187,7 +187,7 @@ def create_user_report(request: Request, body: NewUserReport) -> Status:
     incident = rest_api.refer(Incident, request, "incident", pk=body.incident) if body.incident else None
     made = user_reports.take(
         _place(request, body), by=request.actor, text=body.text, critical=body.critical, incident=incident,
-        answers=involvement.maker_of(request.token),
+        answers=conflict_of_interest.maker_of(request.token),
     )  # fmt: skip
     return Status(201, _report(made))
 

@@ -11,19 +11,19 @@ class DetectionConfig(AppConfig):
 
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
-        from apps.approvals.questions.lifecycle import when_decided
-        from apps.detection import alerts, measuring_rounds, standing_agreements, thresholds
+        from apps.approvals.requests.lifecycle import when_decided
+        from apps.detection import alerts, measuring_rounds, pre_approvals, thresholds
         from apps.incidents.health import measure_by
         from apps.periodic_tasks import register_periodic_task
         from apps.providers.connections.webhooks import hook_received
 
         # Questions: when the last vote decides one of them, or its time is up.
         when_decided(
-            standing_agreements.KIND,
-            granted=standing_agreements.when_granted,
-            rejected=standing_agreements.when_rejected,
-            expired=standing_agreements.when_expired,
-            facts=standing_agreements.facts,
+            pre_approvals.KIND,
+            granted=pre_approvals.when_granted,
+            rejected=pre_approvals.when_rejected,
+            expired=pre_approvals.when_expired,
+            facts=pre_approvals.facts,
         )
 
         # Webhooks: once for each signed delivery, in the transaction that takes it.

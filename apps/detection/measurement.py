@@ -17,9 +17,9 @@ from apps.detection.trigger import Look
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.definition.vocabulary import TOLD_BY
 from apps.providers import registry
-from apps.providers.base import Access, Call, Provider
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import KeysMissing, SealBroken
+from rollback_portal.sdk.contract import Access, Call, Provider
 
 USUAL_MINUTES = 24 * 60  # what is usual is the same number over the last day
 SHORTEST_MINUTES = 1.0

@@ -15,20 +15,20 @@ from django.db import IntegrityError, transaction
 from apps.deployments.models import Environment
 from apps.deployments.production import host_watch
 from apps.deployments.targets.candidates import resolve_target
-from apps.detection import events, involvement, standing_agreements
+from apps.detection import conflict_of_interest, events, pre_approvals
 from apps.detection.alarms import raise_alarm
-from apps.detection.beginning import began
 from apps.detection.models import Proposal, StandingAgreement, Watch
+from apps.detection.onset import began
 from apps.detection.trigger import Seen
 from apps.incidents.models import Incident
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.views.as_rows import trigger_words
 from apps.rollbacks import proposals
+from apps.rollbacks.environment_queue import only_watches
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE, RollbackState
-from apps.rollbacks.turns import only_watches
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Refused
 
 
 def call(watch: Watch, trigger: Trigger, seen: Seen, *, may_begin: bool = True) -> Proposal | None:
@@ -51,7 +51,7 @@ def call(watch: Watch, trigger: Trigger, seen: Seen, *, may_begin: bool = True) 
         _note(watch, because)
         return None
     try:
-        return _propose(watch, incident, told, involvement.causes_of(watch, trigger, seen), may_begin)
+        return _propose(watch, incident, told, conflict_of_interest.causes_of(watch, trigger, seen), may_begin)
     except Refused as refusal:
         _note(watch, refusal.message, incident)
         return None
@@ -84,7 +84,7 @@ def _propose(
 
     `causes` say who brought it about: they do not count as the second person.
     """
-    agreement = standing_agreements.in_force(watch) if may_begin else None
+    agreement = pre_approvals.in_force(watch) if may_begin else None
     revision = watch.playbook.published
     assert revision is not None  # it had triggers
     watch.environment = host_watch.look(watch.environment)
@@ -108,7 +108,7 @@ def _begin(watch: Watch, rollback: Rollback, told: str, agreement: StandingAgree
     try:
         with transaction.atomic():
             proposal = _keep(watch, rollback, told, agreement)
-            standing_agreements.begin(proposal)
+            pre_approvals.begin(proposal)
             return proposal
     except Refused as refusal:
         because = refusal.message

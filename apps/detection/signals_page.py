@@ -10,19 +10,19 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.rights import PROPOSE
 from apps.accounts.visibility import seen_by
-from apps.approvals.questions.standing_votes import names_of
-from apps.detection import standing_agreements
+from apps.approvals.requests.pre_approvals import names_of
+from apps.detection import pre_approvals
 from apps.detection.models import Alarm, AlertRule, StandingAgreement, Watch
 from apps.detection.trigger import AUTO, MODES, Seen, key_of
 from apps.detection.watches import triggers_of
 from apps.playbooks.definition.guidance import Trigger
 from apps.playbooks.library import definition_of
 from apps.playbooks.views.as_rows import trigger_words
-from apps.timeline.answers import Answer
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Answer
 
 ALARMS_SHOWN = 10
 
@@ -91,7 +91,7 @@ def watches_of(person: Person) -> QuerySet[Watch]:
 def all_watched(watches: Iterable[Watch], person: Person) -> list[Watched]:
     """Return some watches as `person` reads them. Three queries, however many there are."""
     found = list(watches)
-    agreements, now = standing_agreements.of_each(found), database_now()
+    agreements, now = pre_approvals.of_each(found), database_now()
     return [_watched(watch, agreements.get(watch.pk), person, now) for watch in found]
 
 
@@ -165,7 +165,7 @@ def _watched(watch: Watch, agreement: StandingAgreement | None, person: Person, 
         agreement=agreement,
         state=_state(watch, agreement, now),
         who=names_of(agreement.question) if agreement else "",
-        never=standing_agreements.why_never(definition_of(published)) if published else "",
+        never=pre_approvals.why_never(definition_of(published)) if published else "",
         may=may(person, PROPOSE, watch.environment),
     )
 

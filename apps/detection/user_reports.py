@@ -7,15 +7,15 @@ from uuid import UUID
 
 from django.db import transaction
 
+from apps.accounts.permission_codes import DECLARE
 from apps.accounts.permissions import may
-from apps.accounts.rights import DECLARE
 from apps.deployments.models import Environment
 from apps.detection import events
 from apps.detection.models import UserReport
 from apps.incidents.models import Incident
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 
 @transaction.atomic

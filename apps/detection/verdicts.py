@@ -14,8 +14,8 @@ from apps.detection import events
 from apps.detection.models import Alarm
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.answers import Missing
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Missing
 
 WORDS = {True: "right, something was wrong", False: "a false alarm, nothing was wrong"}
 

@@ -12,25 +12,18 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find, search
-from apps.accounts.rights import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
-from apps.detection import (
-    alert_rules,
-    signals_page,
-    standing_agreements,
-    user_reports,
-    verdicts,
-    watches,
-)
+from apps.detection import alert_rules, pre_approvals, signals_page, user_reports, verdicts, watches
 from apps.detection.forms import AgreementForm, AlertRuleForm, ReportForm, WatchForm
 from apps.detection.models import AlertRule, Watch
 from apps.detection.trigger import MODES
 from apps.incidents.views.lookup import inside_incident
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 
 WATCH = ("playbook__name", "environment__service__name", "environment__name", "person__name")
 RULE = ("connection__name", "labels", "severity", "environment__service__name", "environment__name")
@@ -69,7 +62,7 @@ def create_agreement(request: Request, pk: UUID) -> HttpResponse:
     form = AgreementForm(request.POST)
     if not form.is_valid():
         raise Unacceptable("Choose for how long, and how often. Nothing was asked.", field="days")
-    standing_agreements.ask(watch, by=request.person, **form.cleaned_data)
+    pre_approvals.ask(watch, by=request.person, **form.cleaned_data)
     messages.success(request, "Approval requested. Until it is given, each rollback needs its own approval.")
     return redirect("detection:signals")
 
@@ -77,9 +70,9 @@ def create_agreement(request: Request, pk: UUID) -> HttpResponse:
 @require_POST
 def create_revocation(request: Request, pk: UUID) -> HttpResponse:
     """End what was agreed beforehand. It only ever stops something, so no password is asked."""
-    if (agreement := standing_agreements.of(_watch(request, pk))) is None:
+    if (agreement := pre_approvals.of(_watch(request, pk))) is None:
         raise Missing("There is no automatic start to stop.")
-    standing_agreements.end(agreement, by=request.person, because="somebody ended it")
+    pre_approvals.end(agreement, by=request.person, because="somebody ended it")
     messages.success(request, "Automatic start is off. Each rollback needs approval.")
     return redirect("detection:signals")
 

@@ -8,10 +8,10 @@ from django.db import IntegrityError, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.rights import PROPOSE
 from apps.deployments.models import Environment
-from apps.detection import events, standing_agreements
+from apps.detection import events, pre_approvals
 from apps.detection.measurement import is_readable
 from apps.detection.models import Watch
 from apps.detection.trigger import AUTO, MODES, is_measured, key_of
@@ -21,9 +21,9 @@ from apps.playbooks.definition.vocabulary import Kind
 from apps.playbooks.library import definition_of
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.as_rows import trigger_words
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 
 @transaction.atomic
@@ -55,8 +55,8 @@ def end(watch: Watch, *, by: Any) -> Watch:
     may(by, PROPOSE, watch.environment).or_refuse()
     watch = lock(watch)
     if watch.ended_at is None:
-        if agreement := standing_agreements.of(watch):
-            standing_agreements.end(agreement, by=by, because="its triggers are no longer watched")
+        if agreement := pre_approvals.of(watch):
+            pre_approvals.end(agreement, by=by, because="its triggers are no longer watched")
         watch.ended_at = timezone.now()
         watch.save(update_fields=["ended_at"])
         record(events.UNWATCHED, watch, by=by, playbook=watch.playbook.name, environment=str(watch.environment))

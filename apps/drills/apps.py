@@ -11,9 +11,9 @@ class DrillsConfig(AppConfig):
 
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
+        from apps.accounts.permission_codes import DECLARE
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.rights import DECLARE
         from apps.drills import pickers, reminders
         from apps.incidents.next_step import offer_promises
         from apps.periodic_tasks import register_periodic_task

@@ -12,16 +12,16 @@ from django.utils import timezone
 
 from apps.accounts import signed_links
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.drills import events
 from apps.drills.models import Calendar
 from apps.drills.upcoming import Coming
 from apps.incidents.plain_text import plain
 from apps.playbooks.permissions import may_read
 from apps.timeline import icalendar
-from apps.timeline.answers import Missing, Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Missing, Refused
 
 SALT = "drills.calendar"
 MOST = 10  # addresses of one person

@@ -23,8 +23,8 @@ from apps.playbooks import upkeep
 from apps.playbooks.definition.playbook import ActionStep
 from apps.playbooks.library import definition_of
 from apps.playbooks.models import Playbook
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 LONGEST = 4000  # characters of what was learned
 LATEST = date(2100, 1, 1)

@@ -6,7 +6,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
-from apps.accounts.rights import DECLARE
+from apps.accounts.permission_codes import DECLARE
 from apps.deployments.environment_kinds import elsewhere
 from apps.deployments.models import Environment
 from apps.deployments.pickers import Environments, environments

@@ -12,7 +12,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.time_zones import zone_of
-from apps.communications.notifications.local_connections import connection_of
+from apps.communications.notifications.scoped_channels import connection_of
 from apps.communications.outbox.outbox import put
 from apps.drills.models import Drill
 from apps.drills.upcoming import Coming, coming

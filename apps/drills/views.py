@@ -26,7 +26,7 @@ from apps.drills.upcoming import coming
 from apps.incidents.permissions import may_declare
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_read
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 SHOWN = 20
 

@@ -16,7 +16,7 @@ from apps.deployments.production import host_watch
 from apps.getting_started.discovery import Choice
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 def connect_production(organisation: Organisation, chosen: Choice, *, by: Any) -> Environment:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from apps.providers.answers import ProviderError
-from apps.providers.base import Access, Provider
 from apps.providers.connections.validate import checked_base_url, refuse_shared_account
-from apps.providers.kinds.reachable_places import Discovering, Place
 from apps.providers.registry import providers
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.capabilities.discovery import Discovering, Place
+from rollback_portal.sdk.contract import Access, Provider
+from rollback_portal.sdk.results import ProviderError
 
 
 @dataclass(frozen=True)

@@ -10,10 +10,10 @@ from django import forms
 from apps.accounts.models import Organisation, Role
 from apps.approvals.rules.deciders import deciding_roles
 from apps.getting_started.discovery import Choice, credentials_of, discovering, places
-from apps.providers.base import Provider
-from apps.providers.kinds.reachable_places import Place
 from apps.providers.registry import provider
 from apps.providers.views.forms import HiddenLines, attempt
+from rollback_portal.sdk.capabilities.discovery import Place
+from rollback_portal.sdk.contract import Provider
 
 USUAL_APPROVER = "incident-commander"
 

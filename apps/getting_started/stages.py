@@ -11,8 +11,8 @@ from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Membership, Organisation, Person
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.approvals.models import Rule
 from apps.approvals.rules.deciders import deciders, deciding_roles, takes_part
 from apps.deployments.environment_kinds import elsewhere

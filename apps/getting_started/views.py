@@ -17,19 +17,19 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import lifecycle as people
 from apps.accounts.form_posts import refuse_into
 from apps.accounts.people.invitations import invite_and_tell
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import refer
-from apps.accounts.rights import ADMINISTER
-from apps.approvals.working_alone import may_work_alone
+from apps.approvals.single_operator import may_work_alone
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.deployments.targets import hosted_releases
 from apps.getting_started import connecting, rehearsal
 from apps.getting_started.forms import ApproverForm, PlaceForm
 from apps.getting_started.stages import LACKING, Progress
 from apps.providers.views.forms import attempt
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 BESIDE = {"flags": "Feature flags", "chat": "Chat"}  # what helps beside the host, by connection role
 

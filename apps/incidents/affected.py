@@ -11,8 +11,8 @@ from apps.deployments.models import Part
 from apps.incidents import events
 from apps.incidents.models import Affected, Client, Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 
 class Touched(NamedTuple):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from apps.accounts.lists.kinds import Asked, Cells, Entry, Judge, Kind
-from apps.accounts.lists.table import Column
+from apps.accounts.bulk_import.kinds import Asked, Cells, Entry, Judge, Kind
+from apps.accounts.bulk_import.table import Column
+from apps.accounts.parsing.whitespace import one_line
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.accounts.typed.blanks import one_line
 from apps.deployments import validation
 from apps.incidents import terms
 

@@ -11,8 +11,8 @@ from django.db import transaction
 from apps.incidents import events, facts
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 
 CHECKED: Mapping[str, Callable[[Any], Any]] = {

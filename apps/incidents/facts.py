@@ -6,8 +6,8 @@ from datetime import datetime
 
 from apps.deployments import validation
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Unacceptable
 
 TEXT_LIMIT = 4000  # characters
 

@@ -19,9 +19,9 @@ from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.plain_text import plain
 from apps.incidents.states import IncidentState, move
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 
 @transaction.atomic

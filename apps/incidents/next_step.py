@@ -15,9 +15,9 @@ from zlib import crc32
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.places import ANYWHERE, Place
-from apps.accounts.rights import DECLARE, PROPOSE
+from apps.accounts.scopes import ANYWHERE, Place
 from apps.accounts.visibility import EVERYTHING, Sight
 from apps.deployments.models import Deployment
 from apps.deployments.targets.candidates import why_none

@@ -20,8 +20,8 @@ from apps.incidents.file_kinds import kind_of
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.permissions import may_lead
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Forbidden, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Forbidden, Unacceptable
 
 NOTE_LIMIT = 4000  # characters
 FILE_BYTES = 10 * 1024 * 1024

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import DECLARE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import DECLARE, SEE, SEE_INTERNAL
 from apps.incidents.models import Incident
-from apps.timeline.answers import Answer
+from apps.timeline.exceptions import Answer
 
 
 def may_declare(by: Any, environment: Any = None) -> Answer:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from django.db.models import TextChoices
 
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 if TYPE_CHECKING:
     from apps.incidents.models import Incident

@@ -9,9 +9,9 @@ from django.db.models import Prefetch
 from django.http import HttpResponse, StreamingHttpResponse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of, sees
 from apps.incidents.models import Incident
 from apps.incidents.permissions import sees_inside

@@ -8,16 +8,16 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Organisation
+from apps.accounts.parsing.whitespace import one_line, shown
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.accounts.typed.blanks import one_line, shown
 from apps.approvals.rules.vocabulary import severity_code
 from apps.deployments import validation
 from apps.incidents import events
 from apps.incidents.models import Client, Severity, SeverityMeaning
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 MOST_CLIENTS = 1000
 LONGEST_RESPONSE = 10_080  # minutes; a week

@@ -12,17 +12,17 @@ class PlaybooksConfig(AppConfig):
     def ready(self) -> None:
         """List what other apps call back into this one, and when; models can be imported only now."""
         from apps.accounts.people.erasure import forget_with_person
+        from apps.accounts.permission_codes import SEE_INTERNAL
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.rights import SEE_INTERNAL
         from apps.accounts.roles.unfilled import offer_needs
-        from apps.approvals.questions.lifecycle import when_decided
+        from apps.approvals.requests.lifecycle import when_decided
         from apps.approvals.rules.procedures import procedures_come_from
         from apps.deployments.plans import plans_come_from
         from apps.playbooks import library, lifecycle, pickers, review, shipped
         from apps.playbooks.editor import unsaved
-        from apps.providers.connections.published_questions import questions_come_from
-        from apps.timeline.log import event_recorded
+        from apps.providers.connections.allowed_queries import questions_come_from
+        from apps.timeline.audit_log import event_recorded
 
         # Questions: when the last vote decides one of them.
         when_decided(review.KIND, granted=lifecycle.when_publication_is_granted, facts=review.facts)

@@ -20,7 +20,7 @@ from apps.playbooks.documents.steps import PERSON
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash, to_yaml
 from apps.playbooks.models import Document, Playbook, Revision
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.exceptions import Refused, Unacceptable
 
 UNNAMED = "A document"
 SAME_LINES = 0.5  # with fewer lines in common, two documents of one name are two documents

@@ -21,8 +21,8 @@ from apps.playbooks.models import Document, Playbook, Revision
 from apps.playbooks.publication import Reasons
 from apps.playbooks.states import RevisionState, move
 from apps.playbooks.yaml_text.problems import Invalid
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 RESERVED = {"new", "preview", "drafts", "documents", "findings"}  # they would hide pages
 LONGEST_COMMENT = 2000

@@ -12,10 +12,10 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Organisation
-from apps.approvals.questions.lifecycle import role_names
+from apps.approvals.requests.lifecycle import role_names
+from apps.approvals.rules.evaluation import rules_in
 from apps.approvals.rules.matching import Situation
 from apps.approvals.rules.procedures import procedures_of
-from apps.approvals.rules.ruling import rules_in
 from apps.approvals.rules.seats import sentence
 from apps.playbooks.definition.vocabulary import Way
 from apps.playbooks.matrix.matrix import Row, clashes

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
-from apps.accounts.rights import EDIT_PLAYBOOKS, PUBLISH_PLAYBOOKS, SEE_INTERNAL
-from apps.timeline.answers import Answer
+from apps.timeline.exceptions import Answer
 
 
 def may_read(by: Any) -> Answer:

@@ -10,8 +10,8 @@ from apps.playbooks import library, upkeep
 from apps.playbooks.linter.findings import Finding
 from apps.playbooks.linter.linter import Report, report
 from apps.playbooks.models import Playbook, Revision
-from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Unacceptable
 
 LONGEST_REASON = 2000
 Kept = Mapping[str, Any]  # what a revision keeps of each: key, code, message, reason, by, at

@@ -12,19 +12,19 @@ from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Role
-from apps.accounts.rights import SEE_INTERNAL
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.approvals.control_changes import keep
 from apps.approvals.models import Question, Vote
 from apps.approvals.outdated_questions import hold_rules
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.approvals.rules.deciders import deciders, deciding_roles
-from apps.approvals.rules.ruling import Own, Ruling, rule_for
+from apps.approvals.rules.evaluation import Own, Ruling, rule_for
 from apps.approvals.voters.unfilled_seats import refuse_alone
 from apps.playbooks.definition.weaker_approvals import asks_less
 from apps.playbooks.library import definition_of
 from apps.playbooks.models import Playbook, Revision
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 
 KIND = "playbook.publish"
 SECOND_PERSON = "give a second person a role that the rule names."

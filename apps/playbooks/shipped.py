@@ -15,7 +15,7 @@ from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.lifecycle import keep_shipped
 from apps.playbooks.models import Playbook
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 FOLDER = Path(__file__).resolve().parents[2] / "playbooks"
 

@@ -8,7 +8,7 @@ from django.db import models
 from django.utils import timezone
 
 from apps.playbooks.models import Revision
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 
 class RevisionState(models.TextChoices):

@@ -15,9 +15,9 @@ from apps.playbooks import events, library, permissions
 from apps.playbooks.definition.drill_dates import next_drill
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 READ_AFTER_USE_DAYS = 7  # whoever has just used it knows best what it did not say
 

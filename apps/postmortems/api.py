@@ -11,18 +11,18 @@ from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.incidents.models import Incident
 from apps.postmortems import evidence, follow_ups, lifecycle
 from apps.postmortems.document import markdown_of
 from apps.postmortems.meeting import calendar_answer, usual_time
 from apps.postmortems.models import TEXTS, Postmortem, Wording
-from apps.postmortems.outside import SECTIONS, USUAL, document_for_outside
+from apps.postmortems.public_version import SECTIONS, USUAL, document_for_outside
 from apps.timeline import entries
-from apps.timeline.answers import Missing, Unacceptable
 from apps.timeline.entries import moment
+from apps.timeline.exceptions import Missing, Unacceptable
 
 router = Router(tags=["postmortems"])
 

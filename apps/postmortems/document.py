@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from django.utils import timezone
 
 from apps.accounts.time_zones import zone_of
-from apps.figures.report import Figure, of_incident
 from apps.incidents.models import Incident
+from apps.metrics.report import Figure, of_incident
 from apps.postmortems import chosen_events
 from apps.postmortems.follow_ups import LIST, lines_of, tasks_of
 from apps.postmortems.html_as_text import without_html

@@ -10,8 +10,8 @@ from apps.accounts.time_zones import zone_of
 from apps.communications.updates.fact_check import losses_of
 from apps.deployments.releases.redeployment import told_about
 from apps.deployments.targets.suspects import changes_of, span
-from apps.figures.report import MISSED, NOTHING, Figure, of_incident
 from apps.incidents.models import Incident
+from apps.metrics.report import MISSED, NOTHING, Figure, of_incident
 from apps.postmortems import chosen_events
 from apps.rollbacks.states import RollbackState
 

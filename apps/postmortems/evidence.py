@@ -11,15 +11,15 @@ from django.utils import timezone
 from apps.accounts.time_zones import zone_of
 from apps.checklists.models import Tick
 from apps.communications.api.updates import as_json as update_as_json
-from apps.figures.duties.bundle import as_file, files_of, packed_as
 from apps.incidents.api.as_json import as_json
 from apps.incidents.models import Attachment, Incident
 from apps.incidents.notes import file_name
+from apps.metrics.segregation_of_duties.bundle import as_file, files_of, packed_as
 from apps.postmortems.document import markdown_of
 from apps.postmortems.models import Postmortem
 from apps.timeline import entries
+from apps.timeline.audit import export
 from apps.timeline.models import Event
-from apps.timeline.record import export
 
 ABOUT = """{reference} of {organisation}: {title}
 

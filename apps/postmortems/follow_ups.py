@@ -15,13 +15,13 @@ from apps.accounts.time_zones import zone_of
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.communications.models import Notice
-from apps.communications.notifications.local_connections import connection_of
+from apps.communications.notifications.scoped_channels import connection_of
 from apps.communications.outbox.outbox import put
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 LIST = "So that it does not happen again"
 LAST_MINUTE = time(23, 59)

@@ -6,7 +6,7 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 from apps.accounts.models import Person
 from apps.accounts.pickers.form_fields import PickOne, let_choose
 from apps.accounts.pickers.registry import picker
@@ -14,7 +14,7 @@ from apps.incidents.models import Incident
 from apps.postmortems.lifecycle import LONGEST, TIMELINE
 from apps.postmortems.meeting import usual_time
 from apps.postmortems.models import TEXTS, Wording
-from apps.postmortems.outside import SECTIONS, USUAL
+from apps.postmortems.public_version import SECTIONS, USUAL
 
 MOST_NUMBER = 2**31 - 1
 HINTS = {

@@ -16,8 +16,8 @@ from apps.postmortems import chosen_events, events
 from apps.postmortems.draft import first_words
 from apps.postmortems.models import TEXTS, Postmortem, Wording
 from apps.postmortems.states import PostmortemState, move
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 
 LONGEST = 20_000  # characters of one text
 TIMELINE = "chosen"

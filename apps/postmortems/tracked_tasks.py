@@ -11,17 +11,17 @@ from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any
 
-from apps.accounts import tries
+from apps.accounts import attempt_counter
 from apps.checklists import lifecycle as checklists
 from apps.checklists.models import Item
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
 from apps.communications.models import Notice
 from apps.postmortems.follow_ups import LIST, reason_of
 from apps.providers import registry
-from apps.providers.base import Access, ProviderError
 from apps.providers.connections import credentials
-from apps.providers.kinds.trackers import Standing, Tracking
 from apps.providers.models import Connection
+from rollback_portal.sdk.contract import Access, ProviderError
+from rollback_portal.sdk.shared.trackers import Standing, Tracking
 
 logger = logging.getLogger(__name__)
 
@@ -49,7 +49,7 @@ def look_due() -> int:
         tracker = _tracker(notice.through)
         if looks == LOOKS_IN_A_ROUND:
             break
-        if tracker is None or not tries.is_first(f"issue:{notice.pk}", LOOKED_AT_EVERY):
+        if tracker is None or not attempt_counter.is_first(f"issue:{notice.pk}", LOOKED_AT_EVERY):
             continue  # another worker has looked
         looks += 1
         closed += _looked_at(tracker, item, notice)

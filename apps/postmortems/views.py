@@ -11,10 +11,10 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import leaf, tell_taken
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of, within
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import strip
@@ -28,9 +28,9 @@ from apps.postmortems.forms import MOST_NUMBER, MeetingForm, OutsideForm, ReadFo
 from apps.postmortems.lifecycle import TIMELINE
 from apps.postmortems.meeting import calendar_answer, usual_time
 from apps.postmortems.models import TEXTS, Postmortem, Wording
-from apps.postmortems.outside import USUAL, document_for_outside
-from apps.timeline.answers import Missing, Refused, Unacceptable
+from apps.postmortems.public_version import USUAL, document_for_outside
 from apps.timeline.entries import may_read_everything, number
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 
 SHOWN = 30  # revisions in the list
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from apps.accounts.permission_codes import ADMINISTER, ASK_DATABASES, OPERATE, SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, ASK_DATABASES, OPERATE, SEE_INTERNAL
 from apps.providers.models import Connection
-from apps.timeline.answers import YES, Answer
+from apps.timeline.exceptions import YES, Answer
 
 
 def may_connect(person: Any) -> Answer:

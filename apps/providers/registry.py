@@ -1,76 +1,77 @@
-"""Find providers by their slug: the built-in ones, and those that other packages bring as entry points."""
+"""Look up providers by slug: the built-in adapters, and plugins that other packages declare as entry points."""
 
 from __future__ import annotations
 
+import logging
+from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
-from importlib.metadata import entry_points
+from importlib.metadata import EntryPoint, entry_points
 
-from apps.providers.base import Provider
+from apps.providers import adapters
+from rollback_portal.sdk.contract import Provider
+
+logger = logging.getLogger(__name__)
 
 ENTRY_POINTS = "rollback_portal.providers"
-BUILT_IN = {
-    "vercel": "apps.providers.vercel.provider.Vercel",
-    "launchdarkly": "apps.providers.launchdarkly.provider.LaunchDarkly",
-    "upstash": "apps.providers.upstash.provider.Upstash",
-    "slack": "apps.providers.slack.provider.Slack",
-    "pagerduty": "apps.providers.pagerduty.provider.PagerDuty",
-    "http": "apps.providers.http_request.provider.HttpRequest",
-    "sql": "apps.providers.sql.provider.Sql",
-    "command": "apps.providers.command.provider.CommandRunner",
-    "convex": "apps.providers.convex.provider.Convex",
-    "stripe": "apps.providers.stripe.provider.Stripe",
-    "sentry": "apps.providers.sentry.provider.Sentry",
-    "prometheus": "apps.providers.prometheus.provider.Prometheus",
-    "posthog": "apps.providers.posthog.provider.PostHog",
-    "resend": "apps.providers.resend.provider.Resend",
-    "alertmanager": "apps.providers.alertmanager.provider.Alertmanager",
-    "grafana": "apps.providers.grafana.provider.Grafana",
-    "datadog": "apps.providers.datadog.provider.Datadog",
-    "neon": "apps.providers.neon.provider.Neon",
-    "statuspage": "apps.providers.statuspage.provider.Statuspage",
-    "github": "apps.providers.github.provider.GitHub",
-    "cachet": "apps.providers.cachet.provider.Cachet",
-    "supabase": "apps.providers.supabase.provider.Supabase",
-    "clerk": "apps.providers.clerk.provider.Clerk",
-    "mux": "apps.providers.mux.provider.Mux",
-    "lighthouse": "apps.providers.lighthouse.provider.Lighthouse",
-    "kubernetes": "apps.providers.kubernetes.provider.Kubernetes",
-    "linear": "apps.providers.linear.provider.Linear",
-    "gitlab": "apps.providers.gitlab.provider.GitLab",
-    "jira": "apps.providers.jira.provider.Jira",
-    "teams": "apps.providers.teams.provider.Teams",
-    "mail": "apps.providers.mail.provider.Mail",
-    "twilio": "apps.providers.twilio.provider.Twilio",
-}
+BUILT_IN = {slug: f"{adapters.__name__}.{slug}.provider" for slug in adapters.discover_slugs()}
 
 
 class UnknownProvider(KeyError):
     """There is no provider with that slug."""
 
 
+@dataclass(frozen=True)
+class Plugins:
+    """The installed plugins by slug: those that loaded, and an error message for each that did not."""
+
+    providers: dict[str, Provider] = field(default_factory=dict)
+    errors: dict[str, str] = field(default_factory=dict)
+
+
 @cache
 def provider(slug: str) -> Provider:
     """Return the provider called `slug`; the same object each time. Raises UnknownProvider."""
     if slug in BUILT_IN:
-        module, _, name = BUILT_IN[slug].rpartition(".")
-        made = getattr(import_module(module), name)()
-    else:
-        found = [entry for entry in entry_points(group=ENTRY_POINTS) if entry.name == slug]
-        if not found:
-            raise UnknownProvider(slug)
-        made = found[0].load()()
-    if not isinstance(made, Provider) or made.slug != slug:
-        raise TypeError(f"The provider registered as {slug!r} is not a Provider with that slug.")
-    return made
+        return _load_built_in(slug)
+    try:
+        return load_plugins().providers[slug]
+    except KeyError:
+        raise UnknownProvider(slug) from None
 
 
 def providers() -> list[Provider]:
     """Return every provider, the built-in ones first, each in the order of registration."""
-    return [provider(slug) for slug in dict.fromkeys((*BUILT_IN, *brought_along()))]
+    return [provider(slug) for slug in (*BUILT_IN, *load_plugins().providers)]
 
 
 @cache
-def brought_along() -> tuple[str, ...]:
-    """Return the slugs that other packages bring. To look for them takes as long as a small page."""
-    return tuple(entry.name for entry in entry_points(group=ENTRY_POINTS))
+def load_plugins() -> Plugins:
+    """Import all plugins, once per process. One that fails is logged and skipped, so the other providers still work."""
+    plugins = Plugins()
+    for entry_point in entry_points(group=ENTRY_POINTS):
+        if entry_point.name in plugins.providers:
+            continue
+        try:
+            plugins.providers[entry_point.name] = _load_plugin(entry_point)
+        except Exception as error:  # third-party code can raise anything on import
+            logger.exception("Skipped the provider plugin %s (%s).", entry_point.name, entry_point.value)
+            plugins.errors[entry_point.name] = f"{type(error).__name__}: {error}"
+    return plugins
+
+
+def _load_built_in(slug: str) -> Provider:
+    classes = [member for member in vars(import_module(BUILT_IN[slug])).values() if isinstance(member, type)]
+    for candidate in classes:
+        if issubclass(candidate, Provider) and getattr(candidate, "slug", None) == slug:
+            return candidate()
+    raise TypeError(f"{BUILT_IN[slug]} defines no Provider with the slug {slug!r}.")
+
+
+def _load_plugin(entry_point: EntryPoint) -> Provider:
+    if entry_point.name in BUILT_IN:
+        raise ValueError(f"The slug {entry_point.name!r} belongs to a built-in provider.")
+    plugin = entry_point.load()()
+    if not isinstance(plugin, Provider) or plugin.slug != entry_point.name:
+        raise TypeError(f"{entry_point.value} is not a Provider with the slug {entry_point.name!r}.")
+    return plugin

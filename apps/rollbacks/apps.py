@@ -20,7 +20,7 @@ class RollbacksConfig(AppConfig):
 
     def _after_questions(self) -> None:
         """Questions: when the last vote decides one of them, or its time is up."""
-        from apps.approvals.questions.lifecycle import when_decided
+        from apps.approvals.requests.lifecycle import when_decided
         from apps.rollbacks import lifecycle, paused_runs, step_questions
         from apps.rollbacks.engine import step_approvals
         from apps.rollbacks.interventions import results
@@ -61,7 +61,7 @@ class RollbacksConfig(AppConfig):
         from apps.rollbacks.engine import drift_watch, step_approvals
         from apps.rollbacks.lease import spool
         from apps.rollbacks.planning import approval_rules
-        from apps.rollbacks.verification import after_the_run, kept_counts
+        from apps.rollbacks.verification import follow_up_checks, row_count_baselines
         from apps.timeline.anchors import writer
 
         register_periodic_task("withdraw obsolete step approvals", step_questions.withdraw_settled, interval_seconds=3)
@@ -72,9 +72,9 @@ class RollbacksConfig(AppConfig):
             "fail steps with withdrawn approvals", step_approvals.refuse_taken_back, interval_seconds=3
         )
         register_periodic_task("import spooled outcomes", spool.bring_in, interval_seconds=5)
-        register_periodic_task("run follow-up checks", after_the_run.ask_due, interval_seconds=5)
+        register_periodic_task("run follow-up checks", follow_up_checks.ask_due, interval_seconds=5)
         register_periodic_task("detect drift after runs", drift_watch.watch_finished, interval_seconds=30)
-        register_periodic_task("count production rows", kept_counts.count_due, interval_seconds=60)
+        register_periodic_task("count production rows", row_count_baselines.count_due, interval_seconds=60)
         # Registered here because the end of a run is anchored immediately, and only this app knows those event kinds.
         register_periodic_task(
             "anchor the audit log",
@@ -85,11 +85,11 @@ class RollbacksConfig(AppConfig):
     def _on_pages(self) -> None:
         """Pages: the incident's next step, outlook and chart, what is due, freezes, the gate, and a run's live page."""
         from apps.accounts.people.erasure import hinder_erasure
+        from apps.accounts.permission_codes import PROPOSE
         from apps.accounts.permissions import may_somewhere
         from apps.accounts.pickers.registry import offer_picker
-        from apps.accounts.rights import PROPOSE
         from apps.deployments.freezes import held_runs
-        from apps.deployments.production import witnesses
+        from apps.deployments.production import live_sync
         from apps.deployments.releases import gate
         from apps.incidents import next_step
         from apps.incidents.page import chart
@@ -109,6 +109,6 @@ class RollbacksConfig(AppConfig):
         offer_picker("fitting-playbooks", fitting_playbooks.picker, to=lambda person: may_somewhere(person, PROPOSE))
         held_runs.offer(contributions.held_runs)
         hinder_erasure(contributions.run_that_names)
-        witnesses.offer_cause(contributions.cause_of)
+        live_sync.offer_cause(contributions.cause_of)
         gate.offer_check(contributions.a_fix_goes_first)
         stream.register("rollback", concerns=run_page.concerns, render=run_page.fragments)

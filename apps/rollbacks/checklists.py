@@ -15,8 +15,8 @@ from apps.playbooks.definition.playbook import ChecklistItem, Definition
 from apps.playbooks.library import definition_of
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StepState
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
 
 WRITE_DOWN = "Write it down"
 

@@ -17,10 +17,10 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals import permissions
-from apps.approvals.questions import unasked_start
+from apps.approvals.requests import self_approval
 from apps.deployments.freezes.held_runs import Held
 from apps.deployments.models import Deployment, Environment, FreezeSwitch, Service
-from apps.deployments.production.witnesses import Cause
+from apps.deployments.production.live_sync import Cause
 from apps.deployments.releases.identity import is_release
 from apps.incidents.models import Incident
 from apps.incidents.next_step import NextStep, Outlook, Promise
@@ -32,7 +32,7 @@ from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.frozen_elsewhere import changes_to_come, held_steps
 from apps.rollbacks.planning.title import title_of_run
 from apps.rollbacks.progress.forecast import healthy_at, held_by, takes, target_at
-from apps.rollbacks.progress.left_on import what_is_on
+from apps.rollbacks.progress.pending_cleanup import what_is_on
 from apps.rollbacks.states import ACTIVE, MAY_HAVE_WORKED, RollbackState, StageState
 from apps.rollbacks.step_questions import open_about
 
@@ -183,7 +183,7 @@ def _waiting(rollback: Rollback, person: Person | None, url: str) -> NextStep:
     question = rollback.question
     prefetch_related_objects([question], "seats", "votes")
     until = question.clock_until
-    if question.state == "open" and unasked_start.asks_nobody(question):
+    if question.state == "open" and self_approval.asks_nobody(question):
         return NextStep(
             "Ready to start", f"Nobody else has to approve. {question.requester.name} made the plan.",
             "awaiting_approval", "rollback", url, "Read it and start", "undo-2", until=until,

@@ -9,11 +9,11 @@ from typing import Any
 from django.db.models import Case, Exists, OuterRef, Prefetch, Q, QuerySet, Subquery, When
 
 from apps.playbooks.definition.playbook import MESSAGE_ROLES
-from apps.providers.base import Risk
 from apps.rollbacks.changes import CHANGING_KINDS, Effect, get_changes
 from apps.rollbacks.models import Plan, Rollback, Step
 from apps.rollbacks.planning.wording import losses_of
 from apps.rollbacks.states import StepState
+from rollback_portal.sdk.contract import Risk
 
 HAS_PLANNED_LOSS = ~Q(question__losses=[])
 

@@ -12,19 +12,19 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Vote
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions import unasked_start
-from apps.approvals.questions.vote_count import counted_anew
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import self_approval
+from apps.approvals.requests.vote_consumption import counted_anew
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle
 from apps.rollbacks import (
     checklists,
     effects,
+    environment_queue,
     events,
     paused_runs,
     permissions,
     step_questions,
-    turns,
     wake,
 )
 from apps.rollbacks.models import Rollback, Step
@@ -32,9 +32,9 @@ from apps.rollbacks.planning.approval_rules import refuse_outdated
 from apps.rollbacks.planning.wording import sentence
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import move
-from apps.timeline.answers import Missing, Refused, Unacceptable
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 
 KIND = "rollback.start"
 MOVED = "Production changed after this plan was made. Your vote was not counted. Update the plan; then vote again."
@@ -54,7 +54,7 @@ def vote(
         if decision == "approve" and rollback.state == RollbackState.AWAITING_APPROVAL and is_stale(rollback):
             raise questions.Stale(MOVED, plan_hash=rollback.plan_hash, state=rollback.state)
         try:
-            if decision == "approve" and unasked_start.asks_nobody(rollback.question):
+            if decision == "approve" and self_approval.asks_nobody(rollback.question):
                 _start_unasked(rollback, by=by, plan_hash=plan_hash, accepts=accepts, confirm=confirm)
                 return None
             return questions.vote(
@@ -69,7 +69,7 @@ def vote(
 def _start_unasked(rollback: Rollback, *, by: Person, plan_hash: str, accepts: Sequence[str], confirm: str) -> None:
     """Start what nobody else has to agree to, and record each loss that its starter accepts."""
     question = rollback.question
-    if unasked_start.start(question, by=by, content_hash=plan_hash, accepts=accepts, confirm=confirm):
+    if self_approval.start(question, by=by, content_hash=plan_hash, accepts=accepts, confirm=confirm):
         for loss in question.losses:
             record(events.LOSS_ACCEPTED, rollback, by=by, incident=rollback.incident_id, loss=loss)
 
@@ -92,7 +92,7 @@ def start(question: Question, by: Any) -> None:
     with counted_anew(question):
         move(rollback, RollbackState.QUEUED)
     alone = question.break_glass_id is not None
-    told = events.AUTHORISED if alone or unasked_start.asks_nobody(question) else events.STARTED
+    told = events.AUTHORISED if alone or self_approval.asks_nobody(question) else events.STARTED
     rule = "break-glass" if alone else f"“{question.rule.get('name', 'the rule')}”"
     record(told, rollback, by=by, incident=rollback.incident_id, title=question.title, rule=rule)
     begin_in_turn(rollback, by)
@@ -110,7 +110,7 @@ def expire(question: Question) -> None:
     """Close the rollback that nobody decided about in time."""
     rollback = lock(Rollback.objects.get(question=question))
     if rollback.state == RollbackState.AWAITING_APPROVAL:
-        late = "Nobody started it in time." if unasked_start.asks_nobody(question) else "Nobody decided in time."
+        late = "Nobody started it in time." if self_approval.asks_nobody(question) else "Nobody decided in time."
         move(rollback, RollbackState.EXPIRED, reason=late)
         record(events.EXPIRED, rollback, by=SYSTEM, incident=rollback.incident_id, title=question.title)
 
@@ -184,9 +184,9 @@ def cancel(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     if rollback.state == RollbackState.AWAITING_APPROVAL:
         questions.void(rollback.question, by=by, reason=why)
         move(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {why}")
-    elif rollback.state == RollbackState.QUEUED and turns.ahead_of(rollback):
+    elif rollback.state == RollbackState.QUEUED and environment_queue.ahead_of(rollback):
         move(rollback, RollbackState.CANCELLED, reason=f"Nothing was changed. {why}")
-        if not turns.in_the_way(rollback):  # it was about to begin, and the incident says so
+        if not environment_queue.in_the_way(rollback):  # it was about to begin, and the incident says so
             lifecycle.halt_recovery(rollback.incident, reason=why, by=by)
     else:
         rollback.cancel_requested = True
@@ -242,7 +242,7 @@ def lock_step(rollback: Rollback, position: int, *, by: Person, reason: str) -> 
 
 def begin_in_turn(rollback: Rollback, by: Any) -> None:
     """Let it begin, or say for which run it waits: only one changes an environment at a time."""
-    if other := turns.in_the_way(rollback):
+    if other := environment_queue.in_the_way(rollback):
         record(
             events.WAITS_FOR_TURN, rollback, by=by, incident=rollback.incident_id, title=rollback.question.title,
             ahead=other.reference,

@@ -13,16 +13,16 @@ from django.urls import reverse
 from apps.accounts.models import Person, RoleHolding
 from apps.accounts.permissions import roles_that_may
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.consequences import Fact
-from apps.approvals.rules.ruling import Own
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.handlers import Fact
+from apps.approvals.rules.evaluation import Own
 from apps.rollbacks import step_questions
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES, rule_about
 from apps.rollbacks.planning.wording import sentence
 from apps.rollbacks.states import FINAL, RollbackState
 from apps.rollbacks.step_questions import RESUME
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 ONE_MORE = "What was paused for long needs one more person"
 

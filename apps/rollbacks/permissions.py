@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from typing import Any
 
-from apps.accounts import rights
+from apps.accounts import permission_codes
 from apps.accounts.permissions import may
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL, RollbackState
-from apps.timeline.answers import YES, Answer, no
+from apps.timeline.exceptions import YES, Answer, no
 
 
 def may_propose(person: Any, environment: Any) -> Answer:
     """Answer whether a rollback of this environment may be proposed."""
-    return may(person, rights.PROPOSE, environment)
+    return may(person, permission_codes.PROPOSE, environment)
 
 
 def may_operate(person: Any, rollback: Rollback) -> Answer:
     """Answer whether the person may pause, resume, cancel, or decide about steps."""
-    return may(person, rights.OPERATE, rollback)
+    return may(person, permission_codes.OPERATE, rollback)
 
 
 def can_pause(rollback: Rollback) -> Answer:

@@ -19,7 +19,7 @@ from apps.accounts.models import Person
 from apps.accounts.time_zones import zone_of
 from apps.approvals.models import Question
 from apps.approvals.outdated_questions import refuse_outdated
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production import host_watch
 from apps.deployments.targets.candidates import resolve_target
@@ -38,10 +38,10 @@ from apps.rollbacks.planning.builder import Draft, Wish, plan
 from apps.rollbacks.planning.target_check import refuse_unexplained
 from apps.rollbacks.planning.title import title_of
 from apps.rollbacks.states import FINAL, RollbackState
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Refused, Unacceptable
 from apps.timeline.ids import new_id
-from apps.timeline.log import SYSTEM, record
 
 
 def target_of(incident: Incident, revision: Revision, named: str | None) -> Deployment:

@@ -11,11 +11,11 @@ from typing import Any
 from django.db.models import QuerySet
 
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning import approval_rules
 from apps.rollbacks.states import FINAL, STEP_MOVES, RollbackState
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 SKIP, ADOPT, RETRY = "rollback.skip", "rollback.adopt", "rollback.retry"
 RESUME = "rollback.resume"  # about the step with which a paused run goes on

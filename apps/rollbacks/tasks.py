@@ -8,7 +8,7 @@ from uuid import UUID
 
 from celery import shared_task
 
-from apps.approvals.questions import expiry
+from apps.approvals.requests import expiry
 from apps.rollbacks.engine import loop, worker
 
 logger = logging.getLogger(__name__)

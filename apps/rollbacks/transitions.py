@@ -6,9 +6,9 @@ from datetime import datetime
 
 from apps.rollbacks.models import Attempt, Rollback, Stage, Step
 from apps.rollbacks.states import ATTEMPT_MOVES, FINAL, ROLLBACK_MOVES, STAGE_MOVES, STEP_MOVES
-from apps.timeline.answers import Refused
+from apps.timeline.audit.batch import update
 from apps.timeline.clock import database_now
-from apps.timeline.record.batch import update
+from apps.timeline.exceptions import Refused
 
 MOVED = ("state", "message", "started_at", "applied_at", "finished_at", "lamps", "proof", "baseline")
 CLOSED = (

@@ -12,6 +12,6 @@ class TimelineConfig(AppConfig):
     def ready(self) -> None:
         """Register periodic tasks. Imports are deferred because models cannot be loaded earlier."""
         from apps.periodic_tasks import register_periodic_task
-        from apps.timeline.record import daily_check
+        from apps.timeline.audit import daily_check
 
         register_periodic_task("verify the audit log", daily_check.check_daily, interval_seconds=600)

@@ -12,8 +12,8 @@ from typing import Any
 from django.db.models import Exists, OuterRef
 from django.http import HttpRequest
 
-from apps.timeline.answers import Answer, Unacceptable, no
 from apps.timeline.event_kinds import KINDS
+from apps.timeline.exceptions import Answer, Unacceptable, no
 from apps.timeline.models import Event, EventQuerySet, Visibility
 
 USUAL, MOST = 50, 200

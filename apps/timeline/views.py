@@ -9,8 +9,8 @@ from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
 from apps.timeline import entries
+from apps.timeline.audit import daily_check
 from apps.timeline.models import Event, EventQuerySet
-from apps.timeline.record import daily_check
 
 SHOWN = 50
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from signal import SIGINT, SIGKILL, SIGQUIT, SIGTERM
 
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.environment import OWNERS_ONLY, Door
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.privileges import Runner
 
 PYTHON = sys.executable

@@ -25,7 +25,7 @@ from rattler import (
 )
 from rattler.exceptions import GatewayError, InstallerError, SolverError
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 CHANNEL = Channel("conda-forge")
 # What the locks are written for, with the oldest system there that the builds must run on.

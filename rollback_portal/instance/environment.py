@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import postgres, valkey
-from rollback_portal.instance.places import Places
 
 # Addresses that mean every interface, and one of each by which we reach ourselves.
 ANYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # nosec B104 # recognised here, not bound

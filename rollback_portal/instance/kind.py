@@ -5,7 +5,7 @@ A demonstration shows its sign-ins to everybody. What was made in it would open 
 
 from rollback_portal.distribution import called
 from rollback_portal.instance import environment
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.terminal import Trouble
 
 DEMO, UP = "demo", "up"

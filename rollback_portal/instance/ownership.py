@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 
 
 def mark(run: Path) -> str:

@@ -8,7 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.privileges import Runner
 from rollback_portal.instance.terminal import Trouble, step
 

@@ -10,8 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.instance import environment, keys
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import given_servers
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.terminal import Trouble, give_up
 
 Run = Callable[[Places, list[str]], int]

@@ -13,8 +13,8 @@ from types import FrameType
 
 from rollback_portal.instance import children, privileges, processes
 from rollback_portal.instance.children import Child
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.logs import Log
-from rollback_portal.instance.places import ROOT, Places
 from rollback_portal.instance.terminal import Stopped, Trouble, say
 
 STOPPING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

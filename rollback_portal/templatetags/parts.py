@@ -13,7 +13,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.accounts import form_origin
-from apps.accounts.typed import phones
+from apps.accounts.parsing import phones
 from apps.communications import status_words
 from apps.playbooks.documents.print_page import passages_of
 from rollback_portal.distribution import called

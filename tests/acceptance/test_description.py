@@ -1,6 +1,6 @@
 """openapi.json is valid and complete, and no junk over the wire is answered with a 500.
 
-Each kind of junk goes to some operations, the same in every run. `tests/house/test_api_rules.py` asks all of them
+Each kind of junk goes to some operations, the same in every run. `tests/conventions/test_api_rules.py` asks all of them
 without a server, and `tests/security/test_fuzz.py` throws whatever their description allows.
 """
 

@@ -19,7 +19,7 @@ import httpx
 import pytest
 
 from rollback_portal.instance import environment
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 from tests.acceptance.client import Api, told
 from tests.acceptance.conftest import DOMAIN
 from tests.acceptance.instance import ROOT, Product

@@ -10,7 +10,7 @@ from factory.django import DjangoModelFactory
 from apps.accounts import lifecycle
 from apps.accounts.access import tokens
 from apps.accounts.models import Organisation, Person, Role, Token, User
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 PASSWORD = "correct horse battery staple"
 

@@ -18,7 +18,7 @@ from apps.accounts.access import tokens as giving_tokens
 from apps.accounts.models import IdempotentAnswer, Organisation, Person, Role, Token
 from apps.accounts.rest_api import tokens
 from apps.accounts.standard_roles import STANDARD_ROLES
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import TokenFactory
 

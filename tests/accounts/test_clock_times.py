@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from apps.accounts.clock_times import instant
+from apps.accounts.local_times import instant
 
 MELBOURNE, BERLIN = ZoneInfo("Australia/Melbourne"), ZoneInfo("Europe/Berlin")
 TWICE = datetime(2026, 10, 25, 2, 30)  # 00:30 and 01:30 UTC

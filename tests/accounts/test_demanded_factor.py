@@ -12,9 +12,9 @@ from allauth.mfa.models import Authenticator
 from django.test import Client
 from django.utils import timezone
 
-from apps.accounts import demanded_factor
+from apps.accounts import mfa_policy
 from apps.accounts.models import Person
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import TokenFactory
@@ -25,7 +25,7 @@ OWED = "/profile/second-factor/"
 
 def test_whoever_demands_a_second_factor_has_one(ada: Person) -> None:
     with pytest.raises(Refused, match="Set up a second factor for yourself first"):
-        demanded_factor.demand(ada.organisation, True, by=ada)
+        mfa_policy.demand(ada.organisation, True, by=ada)
     browser = sign_in(ada)
     set_up_app(browser)
     assert browser.post("/people/access/second-factor/", {"wanted": "yes"}).status_code == 302
@@ -38,7 +38,7 @@ def test_who_decides_without_one_reaches_only_the_page_where_they_set_one_up(
 ) -> None:
     before, hers = sign_in(rae), TokenFactory(person=rae)
     set_up_app(sign_in(ada))
-    demanded_factor.demand(ada.organisation, True, by=ada)
+    mfa_policy.demand(ada.organisation, True, by=ada)
     for browser in (before, sign_in(rae)):
         assert browser.get("/incidents/?state=open")["Location"] == OWED
         assert browser.post("/profile/tokens/", {"name": "x", "scopes": ["approve"]})["Location"] == OWED

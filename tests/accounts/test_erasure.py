@@ -10,8 +10,8 @@ from django.core.management import CommandError, call_command
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, User
 from apps.accounts.people import erasure
-from apps.timeline.answers import Forbidden, Refused
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory

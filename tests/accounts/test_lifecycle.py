@@ -6,11 +6,11 @@ import pytest
 
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token, User
+from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, APPROVE, PROPOSE
 from apps.accounts.standard_roles import STANDARD_ROLES
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, TokenFactory
 

@@ -12,15 +12,15 @@ from django.utils import timezone
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from apps.accounts.lists.calendar_file import read_calendar
-from apps.accounts.lists.kinds import Asked
-from apps.accounts.lists.preview import look
-from apps.accounts.lists.table import Column, read_table, text_of
+from apps.accounts.bulk_import.calendar_file import read_calendar
+from apps.accounts.bulk_import.kinds import Asked
+from apps.accounts.bulk_import.preview import look
+from apps.accounts.bulk_import.table import Column, read_table, text_of
 from apps.accounts.models import Holiday, Organisation, Person
 from apps.accounts.on_call.holiday_list import HOLIDAYS
+from apps.accounts.parsing import Unreadable
 from apps.accounts.people import invitations
 from apps.accounts.people.people_list import PEOPLE
-from apps.accounts.typed import Unreadable
 from tests.accounts.conftest import program, sign_in
 from tests.html import html_of
 

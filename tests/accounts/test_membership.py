@@ -13,9 +13,9 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.models import Membership, Organisation, Person
 from apps.accounts.people.invitations import password_link
+from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import may
-from apps.accounts.rights import APPROVE
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory

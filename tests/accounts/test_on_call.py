@@ -14,8 +14,8 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role
 from apps.accounts.on_call import rotations, schedule
 from apps.accounts.on_call.schedule import Rhythm, shift_at
-from apps.timeline.answers import Forbidden, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory
 

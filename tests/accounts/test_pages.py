@@ -12,8 +12,8 @@ from django.core import mail
 from django.test import Client
 
 from apps.accounts.models import Organisation, Person, Token
+from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, APPROVE
 from apps.timeline.models import Event
 from rollback_portal.menu import ROOMS
 from tests.accounts.conftest import sign_in

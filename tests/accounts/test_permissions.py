@@ -6,33 +6,36 @@ from typing import Any
 
 import pytest
 
-from apps.accounts import rights
+from apps.accounts import permission_codes
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import may
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 
 def test_a_refusal_names_a_person_to_ask_and_tells_outsiders_no_names(ada: Person, rae: Person, sam: Person) -> None:
     refused = "You do not have permission to manage people, services and connections."
-    assert may(rae, rights.ADMINISTER).because == f"{refused} Ask Ada Admin (Administrator)."
-    assert may(sam, rights.ADMINISTER).because == f"{refused} Ask an administrator."
+    assert may(rae, permission_codes.ADMINISTER).because == f"{refused} Ask Ada Admin (Administrator)."
+    assert may(sam, permission_codes.ADMINISTER).because == f"{refused} Ask an administrator."
 
 
 def test_rights_cost_one_query_however_often_they_are_asked(rae: Person, django_assert_num_queries: Any) -> None:
     person = Person.objects.select_related("user").get(pk=rae.pk)
     with django_assert_num_queries(1):
-        assert all(may(person, right) for right in (rights.PROPOSE, rights.APPROVE, rights.OPERATE))
+        assert all(
+            may(person, right)
+            for right in (permission_codes.PROPOSE, permission_codes.APPROVE, permission_codes.OPERATE)
+        )
 
 
 def test_no_right_reaches_into_another_organisation(mallory: Person, team: Organisation, sam: Person) -> None:
-    assert may(mallory, rights.ADMINISTER)
-    assert may(mallory, rights.ADMINISTER, team).because == "It belongs to another organisation."
-    assert not may(mallory, rights.ADMINISTER, sam)
+    assert may(mallory, permission_codes.ADMINISTER)
+    assert may(mallory, permission_codes.ADMINISTER, team).because == "It belongs to another organisation."
+    assert not may(mallory, permission_codes.ADMINISTER, sam)
 
 
 def test_the_portal_itself_may_and_nobody_may_not(team: Organisation) -> None:
-    assert may(SYSTEM, rights.ADMINISTER, team)
-    assert may(None, rights.TICK).because == "Sign in first."
+    assert may(SYSTEM, permission_codes.ADMINISTER, team)
+    assert may(None, permission_codes.TICK).because == "Sign in first."
 
 
 def test_an_unknown_right_is_a_programming_error(sam: Person) -> None:
@@ -41,4 +44,4 @@ def test_an_unknown_right_is_a_programming_error(sam: Person) -> None:
 
 
 def test_an_administrator_does_not_vote(ada: Person) -> None:
-    assert not may(ada, rights.APPROVE)
+    assert not may(ada, permission_codes.APPROVE)

@@ -12,7 +12,7 @@ from django.db import connection
 from django.http import QueryDict
 from django.test.utils import CaptureQueriesContext
 
-from apps.accounts import grants, rights
+from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.on_call import rotations
 from apps.accounts.pickers.form_fields import PickOne, PickSeveral, let_choose
@@ -138,7 +138,7 @@ def test_nobody_finds_or_chooses_what_they_do_not_see(
     role = RoleFactory(organisation=team, slug="crew")
     role.group = grants.make_group(role)
     role.save()
-    Grant.objects.create(organisation=team, role=role, rights=sorted(rights.SCOPED), service=shops[3].service)
+    Grant.objects.create(organisation=team, role=role, rights=sorted(permission_codes.SCOPED), service=shops[3].service)
     grants.keep_in_step([role])
     nell = PersonFactory(organisation=team, roles=["crew"])
     nell = Person.objects.select_related("user", "organisation").get(pk=nell.pk)

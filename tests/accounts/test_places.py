@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from apps.accounts import grants, rights
+from apps.accounts import grants, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role
 from apps.accounts.permissions import may, may_somewhere, roles_that_may
 from apps.accounts.visibility import sees, sight_of
@@ -71,46 +71,46 @@ def incident_in(environment: Environment) -> Incident:
 def test_a_right_in_a_service_counts_for_everything_in_it(
     cleo: Person, crew: Role, shop: Service, live: Environment, staging: Environment, other: Environment
 ) -> None:
-    given(crew, rights.APPROVE, service=shop)
+    given(crew, permission_codes.APPROVE, service=shop)
     cleo = afresh(cleo)
     there = [shop, live, staging, incident_in(live), Deployment(organisation=shop.organisation, environment=staging)]
-    assert all(may(cleo, rights.APPROVE, thing) for thing in there)
+    assert all(may(cleo, permission_codes.APPROVE, thing) for thing in there)
     elsewhere = [None, shop.organisation, other, other.service, incident_in(other)]
-    assert not any(may(cleo, rights.APPROVE, thing) for thing in elsewhere)
-    assert not may(cleo, rights.OPERATE, live)
+    assert not any(may(cleo, permission_codes.APPROVE, thing) for thing in elsewhere)
+    assert not may(cleo, permission_codes.OPERATE, live)
 
 
 def test_a_right_in_an_environment_counts_only_there(
     cleo: Person, crew: Role, shop: Service, live: Environment, staging: Environment
 ) -> None:
-    given(crew, rights.OPERATE, environment=live)
+    given(crew, permission_codes.OPERATE, environment=live)
     cleo = afresh(cleo)
     question = Question(organisation=shop.organisation, service=shop, environment=live)
-    assert may(cleo, rights.OPERATE, live)
-    assert may(cleo, rights.OPERATE, question)
-    assert not may(cleo, rights.OPERATE, staging)
-    assert not may(cleo, rights.OPERATE, shop)
-    assert not may(cleo, rights.OPERATE, Question(organisation=shop.organisation))
+    assert may(cleo, permission_codes.OPERATE, live)
+    assert may(cleo, permission_codes.OPERATE, question)
+    assert not may(cleo, permission_codes.OPERATE, staging)
+    assert not may(cleo, permission_codes.OPERATE, shop)
+    assert not may(cleo, permission_codes.OPERATE, Question(organisation=shop.organisation))
 
 
 def test_a_right_of_the_whole_organisation_cannot_be_had_in_a_place(
     cleo: Person, crew: Role, shop: Service, live: Environment
 ) -> None:
-    given(crew, rights.ADMINISTER, service=shop)
-    assert not may(afresh(cleo), rights.ADMINISTER, live)
-    assert not may(afresh(cleo), rights.ADMINISTER)
+    given(crew, permission_codes.ADMINISTER, service=shop)
+    assert not may(afresh(cleo), permission_codes.ADMINISTER, live)
+    assert not may(afresh(cleo), permission_codes.ADMINISTER)
 
 
 def test_a_refusal_names_somebody_who_could_in_that_place(
     rae: Person, cleo: Person, crew: Role, shop: Service, live: Environment, other: Environment
 ) -> None:
-    given(crew, rights.APPROVE_RESTORES, service=shop)
+    given(crew, permission_codes.APPROVE_RESTORES, service=shop)
     refused = "You do not have permission to approve a restore in production."
-    assert may(rae, rights.APPROVE_RESTORES, live).because == f"{refused} Ask Cleo Crew (Shop Crew)."
-    assert may(rae, rights.APPROVE_RESTORES, other).because == (
+    assert may(rae, permission_codes.APPROVE_RESTORES, live).because == f"{refused} Ask Cleo Crew (Shop Crew)."
+    assert may(rae, permission_codes.APPROVE_RESTORES, other).because == (
         f"{refused} Nobody here has it yet. An administrator can give it to somebody."
     )
-    could = roles_that_may(shop.organisation_id, rights.APPROVE_RESTORES, live)
+    could = roles_that_may(shop.organisation_id, permission_codes.APPROVE_RESTORES, live)
     assert [role.slug for role in could] == ["cto", "security-specialist", "shop-crew"]
 
 
@@ -118,16 +118,20 @@ def test_a_hundred_things_cost_as_much_as_one(
     cleo: Person, crew: Role, shop: Service, team: Organisation, django_assert_num_queries: Any
 ) -> None:
     places = [EnvironmentFactory(service=shop, name=f"place-{number}") for number in range(50)]
-    seen = [rights.PROPOSE, rights.SEE, rights.SEE_INTERNAL]  # who sees the inside is told whom to ask
+    seen = [
+        permission_codes.PROPOSE,
+        permission_codes.SEE,
+        permission_codes.SEE_INTERNAL,
+    ]  # who sees the inside is told whom to ask
     for place in places[:25]:
         Grant.objects.create(organisation=team, role=crew, rights=seen, environment=place)
     grants.keep_in_step([crew])
     things = [*places, *(incident_in(place) for place in places)]
     cleo = afresh(cleo)
     with django_assert_num_queries(1):
-        assert may(cleo, rights.PROPOSE, things[0])
+        assert may(cleo, permission_codes.PROPOSE, things[0])
     with django_assert_num_queries(1):  # the first refusal reads the roles
-        assert sum(bool(may(cleo, rights.PROPOSE, thing)) for thing in things) == 50
+        assert sum(bool(may(cleo, permission_codes.PROPOSE, thing)) for thing in things) == 50
     with django_assert_num_queries(1):
         assert sum(sees(cleo, thing) for thing in things) == 50
 
@@ -135,44 +139,44 @@ def test_a_hundred_things_cost_as_much_as_one(
 def test_a_right_that_is_taken_back_is_gone_from_the_next_request(
     cleo: Person, crew: Role, shop: Service, live: Environment
 ) -> None:
-    given(crew, rights.FREEZE, service=shop)
+    given(crew, permission_codes.FREEZE, service=shop)
     before = afresh(cleo)
-    assert may(before, rights.FREEZE, live)
-    assert may_somewhere(before, rights.FREEZE)
+    assert may(before, permission_codes.FREEZE, live)
+    assert may_somewhere(before, permission_codes.FREEZE)
     Grant.objects.filter(role=crew).delete()
     grants.keep_in_step([crew])
-    assert not may(afresh(cleo), rights.FREEZE, live)
-    assert not may_somewhere(afresh(cleo), rights.FREEZE)
+    assert not may(afresh(cleo), permission_codes.FREEZE, live)
+    assert not may_somewhere(afresh(cleo), permission_codes.FREEZE)
 
 
 def test_somebody_whose_account_was_closed_may_nothing(ada: Person) -> None:
     ada.user.is_active = False
     ada.user.save()
-    assert not may(afresh(ada), rights.ADMINISTER)
+    assert not may(afresh(ada), permission_codes.ADMINISTER)
 
 
 def test_being_a_superuser_of_the_installation_gives_no_right_in_an_organisation(sam: Person) -> None:
     sam.user.is_superuser = True
     sam.user.save()
-    assert not may(afresh(sam), rights.APPROVE)
+    assert not may(afresh(sam), permission_codes.APPROVE)
 
 
 def test_a_group_without_its_role_gives_nothing(sam: Person, team: Organisation) -> None:
     sam.user.groups.add(Role.objects.get(organisation=team, slug="admin").group)
-    assert not may(afresh(sam), rights.ADMINISTER)
+    assert not may(afresh(sam), permission_codes.ADMINISTER)
 
 
 def test_one_organisations_place_means_nothing_in_another(
     mallory: Person, crew: Role, shop: Service, live: Environment
 ) -> None:
-    assert not may(mallory, rights.OPERATE, live)
-    assert may(mallory, rights.OPERATE, live).because == "It belongs to another organisation."
+    assert not may(mallory, permission_codes.OPERATE, live)
+    assert may(mallory, permission_codes.OPERATE, live).because == "It belongs to another organisation."
 
 
 def test_an_environment_shows_the_name_of_its_service_and_nothing_else_of_it(
     cleo: Person, crew: Role, shop: Service, live: Environment, staging: Environment, other: Environment
 ) -> None:
-    given(crew, rights.SEE, environment=live)
+    given(crew, permission_codes.SEE, environment=live)
     cleo = afresh(cleo)
     assert list(Service.objects.visible_to(cleo)) == [shop]
     assert list(Environment.objects.visible_to(cleo)) == [live]

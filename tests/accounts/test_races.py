@@ -17,7 +17,7 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, Role, RoleHolding
 from apps.accounts.sign_in.first_administrator import make_link
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 from tests.accounts.conftest import program
 from tests.accounts.factories import PersonFactory
 from tests.accounts.test_set_up import FORM

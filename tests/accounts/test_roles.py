@@ -9,7 +9,7 @@ from uuid import uuid4
 import pytest
 from django.db import connection
 
-from apps.accounts import grants, lifecycle, rights
+from apps.accounts import grants, lifecycle, permission_codes
 from apps.accounts.models import Grant, Organisation, Person, Role, RoleHolding, Substitute
 from apps.accounts.permissions import may
 from apps.accounts.roles import changes
@@ -17,8 +17,8 @@ from apps.accounts.roles.holders import holders_in
 from apps.accounts.roles.pages import overview, roles_of
 from apps.accounts.roles.unfilled import Need, held_roles
 from apps.approvals.models import Rule
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory
@@ -46,13 +46,15 @@ def role_called(team: Organisation, slug: str) -> Role:
 
 
 def test_a_role_is_made_held_and_changed(ada: Person, sam: Person, team: Organisation) -> None:
-    made = changes.create_role(team, name="Night Watch", duties="Watches.", rights=[rights.SEE], by=ada)
+    made = changes.create_role(team, name="Night Watch", duties="Watches.", rights=[permission_codes.SEE], by=ada)
     lifecycle.give_role(sam, made, by=ada)
-    assert not may(afresh(sam), rights.APPROVE)
-    changes.change_role(made, name="Night Crew", duties="Acts.", rights=[rights.SEE, rights.APPROVE], by=ada)
-    assert may(afresh(sam), rights.APPROVE)
-    changes.change_role(made, name="Night Crew", duties="Acts.", rights=[rights.SEE], by=ada)
-    assert not may(afresh(sam), rights.APPROVE)
+    assert not may(afresh(sam), permission_codes.APPROVE)
+    changes.change_role(
+        made, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE, permission_codes.APPROVE], by=ada
+    )
+    assert may(afresh(sam), permission_codes.APPROVE)
+    changes.change_role(made, name="Night Crew", duties="Acts.", rights=[permission_codes.SEE], by=ada)
+    assert not may(afresh(sam), permission_codes.APPROVE)
     told = Event.objects.filter(kind__startswith="role.", subject_kind="role").values_list("kind", flat=True)
     assert sorted(told) == ["role.changed", "role.changed", "role.created"]
 
@@ -62,13 +64,13 @@ def test_an_upgrade_lets_everybody_query_databases_who_could_before(team: Organi
     Role.objects.filter(organisation=team, slug="founder").update(rights=["approve", "see"])
     grants.keep_in_step(Role.objects.filter(organisation=team))
     engineer, founder = (PersonFactory(organisation=team, roles=[role]) for role in ("on-call-engineer", "founder"))
-    assert not may(afresh(engineer), rights.ASK_DATABASES)
+    assert not may(afresh(engineer), permission_codes.ASK_DATABASES)
 
     with connection.cursor() as cursor:
         cursor.execute(import_module("apps.accounts.migrations.0006_ask_databases").KEEP_IT)
 
-    assert may(afresh(engineer), rights.ASK_DATABASES)
-    assert not may(afresh(founder), rights.ASK_DATABASES)
+    assert may(afresh(engineer), permission_codes.ASK_DATABASES)
+    assert not may(afresh(founder), permission_codes.ASK_DATABASES)
 
 
 def test_a_slug_and_a_right_are_looked_at(ada: Person, team: Organisation) -> None:
@@ -82,24 +84,24 @@ def test_a_slug_and_a_right_are_looked_at(ada: Person, team: Organisation) -> No
 
 def test_rights_are_given_in_one_place_and_taken_back(ada: Person, sam: Person, team: Organisation, live: Any) -> None:
     role = role_called(team, "stakeholder")
-    changes.grant_in(role, live, rights=[rights.OPERATE], by=ada)
-    assert may(afresh(sam), rights.OPERATE, live)
-    assert not may(afresh(sam), rights.OPERATE, live.service)
+    changes.grant_in(role, live, rights=[permission_codes.OPERATE], by=ada)
+    assert may(afresh(sam), permission_codes.OPERATE, live)
+    assert not may(afresh(sam), permission_codes.OPERATE, live.service)
     assert changes.grant_in(role, live, rights=[], by=ada) is None
-    assert not may(afresh(sam), rights.OPERATE, live)
+    assert not may(afresh(sam), permission_codes.OPERATE, live)
     assert not Grant.objects.filter(role=role).exists()
 
 
 def test_what_belongs_to_everybody_is_not_given_in_one_place(ada: Person, team: Organisation, live: Any) -> None:
     with pytest.raises(Unacceptable, match="cannot be given in one place only"):
-        changes.grant_in(role_called(team, "founder"), live, rights=[rights.ADMINISTER], by=ada)
+        changes.grant_in(role_called(team, "founder"), live, rights=[permission_codes.ADMINISTER], by=ada)
 
 
 def test_a_place_of_another_organisation_is_refused(
     mallory: Person, ada: Person, team: Organisation, live: Any
 ) -> None:
     with pytest.raises(Forbidden, match="another organisation"):
-        changes.grant_in(role_called(mallory.organisation, "founder"), live, rights=[rights.SEE], by=mallory)
+        changes.grant_in(role_called(mallory.organisation, "founder"), live, rights=[permission_codes.SEE], by=mallory)
     with pytest.raises(Forbidden, match="another organisation"):
         changes.change_role(role_called(team, "founder"), name="Mine", duties="", rights=[], by=mallory)
 
@@ -110,7 +112,7 @@ def test_only_administrators_change_roles(request: Any, who: str, team: Organisa
     for verb in (
         lambda: changes.create_role(team, name="Mine", by=person),
         lambda: changes.change_role(role, name="Mine", duties="", rights=[], by=person),
-        lambda: changes.grant_in(role, live, rights=[rights.SEE], by=person),
+        lambda: changes.grant_in(role, live, rights=[permission_codes.SEE], by=person),
         lambda: changes.name_substitutes(role, [person], by=person),
         lambda: lifecycle.change_contact(ada, phone="112233", by=person),
     ):
@@ -121,34 +123,34 @@ def test_only_administrators_change_roles(request: Any, who: str, team: Organisa
 def test_the_last_right_to_administer_stays(ada: Person, team: Organisation) -> None:
     role = role_called(team, "admin")
     with pytest.raises(Refused, match="Nobody would be left"):
-        changes.change_role(role, name="Administrator", duties="", rights=[rights.SEE], by=ada)
-    other = changes.create_role(team, name="Caretaker", rights=[rights.ADMINISTER], by=ada)
+        changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
+    other = changes.create_role(team, name="Caretaker", rights=[permission_codes.ADMINISTER], by=ada)
     lifecycle.give_role(PersonFactory(organisation=team), other, by=ada)
-    changes.change_role(role, name="Administrator", duties="", rights=[rights.SEE], by=ada)
-    assert not may(afresh(ada), rights.ADMINISTER)
+    changes.change_role(role, name="Administrator", duties="", rights=[permission_codes.SEE], by=ada)
+    assert not may(afresh(ada), permission_codes.ADMINISTER)
 
 
 def test_nobody_raises_their_own_rights_where_another_could(
     ada: Person, bea: Person, team: Organisation, live: Any
 ) -> None:
     admin, founder = role_called(team, "admin"), role_called(team, "founder")
-    raised = [*admin.rights, rights.APPROVE]
+    raised = [*admin.rights, permission_codes.APPROVE]
     for verb in (
         lambda: lifecycle.give_role(ada, founder, by=ada),
         lambda: changes.change_role(admin, name=admin.name, duties="", rights=raised, by=ada),
-        lambda: changes.grant_in(admin, live, rights=[rights.APPROVE_RESTORES], by=ada),
+        lambda: changes.grant_in(admin, live, rights=[permission_codes.APPROVE_RESTORES], by=ada),
         lambda: changes.name_substitutes(founder, [ada], by=ada),
     ):
         with pytest.raises(Forbidden, match="Ask another administrator: Bea Admin"):
             verb()
-    assert not may(afresh(ada), rights.APPROVE, live)
+    assert not may(afresh(ada), permission_codes.APPROVE, live)
     lifecycle.give_role(ada, founder, by=bea)
-    assert may(afresh(ada), rights.APPROVE)
+    assert may(afresh(ada), permission_codes.APPROVE)
 
 
 def test_the_only_administrator_may_since_there_is_nobody_to_ask(ada: Person, team: Organisation) -> None:
     lifecycle.give_role(ada, role_called(team, "founder"), by=ada)
-    assert may(afresh(ada), rights.APPROVE)
+    assert may(afresh(ada), permission_codes.APPROVE)
     assert Event.objects.filter(kind="role.given", actor_id=ada.pk, subject_id=str(ada.pk)).exists()
 
 

@@ -14,7 +14,7 @@ from django.test import Client
 from django.urls import URLPattern, URLResolver, get_resolver
 from django.utils import timezone
 
-from apps.accounts import grants, rights
+from apps.accounts import grants, permission_codes
 from apps.accounts.access import tokens
 from apps.accounts.models import Grant, Organisation, Person
 from apps.accounts.permissions import may
@@ -30,7 +30,7 @@ from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
 from apps.incidents import notes, streams
 from apps.incidents.events import NOTED
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 from rollback_portal.api import api
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory, RoleFactory
@@ -204,13 +204,18 @@ def limited(stage: Stage, shop: Any, everywhere: set[str], slug: str = "shop-cre
     role = RoleFactory(organisation=stage.organisation, slug=slug, name=slug, rights=sorted(everywhere))
     role.group = grants.make_group(role)
     role.save()
-    Grant.objects.create(organisation=stage.organisation, role=role, rights=sorted(rights.SCOPED), service=shop.service)
+    Grant.objects.create(
+        organisation=stage.organisation, role=role, rights=sorted(permission_codes.SCOPED), service=shop.service
+    )
     grants.keep_in_step([role])
     made = PersonFactory(organisation=stage.organisation, name="Nell", email="nell@mavericks.example", roles=[slug])
     return Person.objects.select_related("user", "organisation").get(pk=made.pk)
 
 
-@pytest.fixture(params=[frozenset(), rights.EVERY - {rights.SEE}], ids=["only there", "everything else everywhere"])
+@pytest.fixture(
+    params=[frozenset(), permission_codes.EVERY - {permission_codes.SEE}],
+    ids=["only there", "everything else everywhere"],
+)
 def nell(request: Any, stage: Stage, shop: Any) -> Person:
     """Somebody who sees the shop only, once with no other right and once with every other right everywhere."""
     return limited(stage, shop, set(request.param))
@@ -219,7 +224,7 @@ def nell(request: Any, stage: Stage, shop: Any) -> Person:
 @pytest.fixture
 def able_nell(stage: Stage, shop: Any) -> Person:
     """Somebody who sees the shop only and has every other right everywhere, so that only their sight stops them."""
-    return limited(stage, shop, set(rights.EVERY - {rights.SEE}))
+    return limited(stage, shop, set(permission_codes.EVERY - {permission_codes.SEE}))
 
 
 def patterns(resolver: Any = None, prefix: str = "/", space: str = "") -> Iterator[tuple[str, str]]:
@@ -392,8 +397,8 @@ def test_everybody_with_the_same_sight_shares_a_rendering_and_nobody_else(
 
 
 def test_reading_notes_everywhere_does_not_show_what_is_unseen(stage: Stage, shop: Any) -> None:
-    person = limited(stage, shop, {rights.SEE_INTERNAL}, "reader")
-    assert may(person, rights.SEE_INTERNAL, stage.incident)
+    person = limited(stage, shop, {permission_codes.SEE_INTERNAL}, "reader")
+    assert may(person, permission_codes.SEE_INTERNAL, stage.incident)
     assert not sight_of(person).everything
     assert sign_in(person).get(f"/incidents/{stage.incident.pk}/").status_code == 404
 

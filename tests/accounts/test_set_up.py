@@ -14,8 +14,8 @@ from django.test import Client
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person, SetUpLink
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 
 pytestmark = pytest.mark.django_db
 

@@ -20,10 +20,10 @@ from playwright.sync_api import expect
 
 from apps.accounts import lifecycle
 from apps.accounts.models import GroupMapping, Person, Role, RoleHolding
+from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, APPROVE
 from apps.accounts.roles import directory_groups
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.browsing import browsing, site
 from tests.accounts.conftest import sign_in

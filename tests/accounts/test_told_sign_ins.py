@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from apps.accounts import lifecycle
 from apps.accounts.models import FailedSignIn, Person
-from apps.accounts.sign_in.told_sign_ins import tell_failures
+from apps.accounts.sign_in.audit import tell_failures
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory

@@ -9,12 +9,12 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.day_spans import days_in
-from apps.accounts.typed.durations import length_in
-from apps.accounts.typed.moments import DAY_FIRST, MONTH_FIRST, day_of, moment_of
-from apps.accounts.typed.name_lists import addresses_of, lines_of, names_of, words_of
-from apps.accounts.typed.phones import phone_of, to_dial
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.datetimes import DAY_FIRST, MONTH_FIRST, day_of, moment_of
+from apps.accounts.parsing.day_spans import days_in
+from apps.accounts.parsing.durations import length_in
+from apps.accounts.parsing.name_lists import addresses_of, lines_of, names_of, words_of
+from apps.accounts.parsing.phones import phone_of, to_dial
 
 ANYTHING = st.text(max_size=60) | st.text("0123456789 -./:,hmsTZapr+()", max_size=30)
 EVENING = datetime(2026, 12, 23, 10, tzinfo=UTC)

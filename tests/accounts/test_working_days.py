@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.on_call.working_days import business_days_after, set_calendar
-from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from tests.accounts.conftest import program, sign_in
 
 CHRISTMAS_EVE = datetime(2026, 12, 24, 3, tzinfo=UTC)  # a Thursday, two in the afternoon in Melbourne

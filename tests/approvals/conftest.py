@@ -11,7 +11,7 @@ from django.test import Client
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.deployments.models import Environment
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

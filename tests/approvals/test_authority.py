@@ -12,7 +12,7 @@ from apps.approvals.authority_preview import Wanted
 from apps.approvals.rule_lifecycle import make_rule
 from apps.approvals.voters.unfilled_seats import unfilled
 from apps.playbooks import lifecycle
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -14,11 +14,11 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle, start_alone
 from apps.approvals.models import BreakGlass, Question
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.consequences import DECIDED, Decided
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.handlers import DECIDED, Decided
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory

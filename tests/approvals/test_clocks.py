@@ -10,7 +10,7 @@ from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Role, Substitute
 from apps.approvals import events, question_card
-from apps.approvals.questions import expiry, lifecycle
+from apps.approvals.requests import expiry, lifecycle
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

@@ -11,19 +11,19 @@ from django.db import DatabaseError, transaction
 from django.test import Client
 
 from apps.accounts import lifecycle
-from apps.accounts.controls import waiting_about
-from apps.accounts.demanded_factor import demand
+from apps.accounts.dual_control import waiting_about
+from apps.accounts.mfa_policy import demand
 from apps.accounts.models import GroupMapping, Organisation, Person, Role
 from apps.accounts.roles import changes, directory_groups
-from apps.approvals import rule_lifecycle, working_alone
+from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import BreakGlass, Question, Rule
-from apps.approvals.questions.lifecycle import ask, vote
-from apps.approvals.rules.ruling import Own, rule_for
+from apps.approvals.requests.lifecycle import ask, vote
+from apps.approvals.rules.evaluation import Own, rule_for
 from apps.deployments.models import Service
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
@@ -178,7 +178,7 @@ def test_whoever_removes_the_others_does_not_decide_alone(team: Any, ada: Any, c
         rule_lifecycle.make_rule(team, by=ada, said={"name": "At once"})
     assert "Ada deactivated Carl" in caught.value.message
     with pytest.raises(Refused):
-        working_alone.work_alone(team, by=ada)
+        single_operator.work_alone(team, by=ada)
 
 
 def test_who_allowed_break_glass_does_not_use_it(team: Any, ada: Any, carl: Any) -> None:

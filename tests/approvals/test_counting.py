@@ -15,10 +15,10 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Grant, Person, Role, Substitute, User
 from apps.approvals import events, permissions
 from apps.approvals.models import Question, Seat, Vote
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.expiry import close_overdue
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.expiry import close_overdue
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 

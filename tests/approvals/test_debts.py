@@ -10,11 +10,11 @@ from django.db import DatabaseError, transaction
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.models import Debt
-from apps.approvals.questions import acknowledgements, expiry
+from apps.approvals.requests import acknowledgements, expiry
 from apps.incidents import lifecycle
-from apps.timeline.answers import Forbidden
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Forbidden
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.html import html_of

@@ -10,11 +10,11 @@ from apps.accounts.models import Role
 from apps.accounts.roles.changes import grant_in
 from apps.approvals.control_changes import changed_lately
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.playbooks import lifecycle, review
 from apps.playbooks.models import Revision
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import ServiceFactory

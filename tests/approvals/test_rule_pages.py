@@ -10,7 +10,7 @@ from django.test import Client
 
 from apps.approvals.models import Rule
 from apps.approvals.rule_lifecycle import make_rule
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -10,10 +10,10 @@ from django.db import transaction
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Rule
 from apps.approvals.outdated_questions import refuse_outdated
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.approvals.rule_lifecycle import change_rule
-from apps.approvals.rules.ruling import Ruling, rule_for
-from apps.timeline.log import SYSTEM
+from apps.approvals.rules.evaluation import Ruling, rule_for
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.conftest import Team
 from tests.racing import Racers

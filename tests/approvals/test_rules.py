@@ -7,13 +7,13 @@ from typing import Any
 import pytest
 
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.approvals.rule_lifecycle import change_rule, make_rule, retire_rule
+from apps.approvals.rules.evaluation import Own, rule_for
 from apps.approvals.rules.overlaps import overlaps
-from apps.approvals.rules.ruling import Own, rule_for
 from apps.approvals.rules.standard_rules import EVERYBODY, give_rules
 from apps.demo.team_rules import TEAM_RULES
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apps.approvals.models import Rule
-from apps.approvals.rules.ruling import Own, Ruling, rule_for
+from apps.approvals.rules.evaluation import Own, Ruling, rule_for
 from apps.approvals.rules.seats import seats
 from apps.approvals.rules.standard_rules import PERSONAL_DATA, give_rules
 from apps.approvals.rules.strictness import Candidate, Decision, covers, decide, rank, strictness

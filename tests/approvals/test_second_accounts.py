@@ -8,13 +8,13 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person
-from apps.accounts.people.second_accounts import tell_apart
+from apps.accounts.people.duplicate_accounts import tell_apart
 from apps.approvals.models import Question
 from apps.approvals.permissions import may_vote
 from apps.approvals.question_card import as_json, card
-from apps.approvals.questions import lifecycle
-from apps.timeline.answers import Forbidden, Refused
+from apps.approvals.requests import lifecycle
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.test_counting import cast

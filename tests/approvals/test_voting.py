@@ -14,11 +14,11 @@ from django.test import Client
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.models import Question, Vote
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.vote_withdrawal import own_vote
-from apps.timeline.answers import Forbidden, Missing, Refused
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.vote_withdrawal import own_vote
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Forbidden, Missing, Refused
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PASSWORD, PersonFactory

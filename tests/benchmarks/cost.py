@@ -20,8 +20,8 @@ from typing import Any
 
 from django.db import connection
 
-from apps.timeline.record.batch import Batch, Statement
-from apps.timeline.record.pipeline import Post
+from apps.timeline.audit.batch import Batch, Statement
+from apps.timeline.audit.pipeline import Post
 
 STEPS = 30
 

@@ -23,7 +23,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.benchmarks.crew import until
 
 # What one large company has.

@@ -15,10 +15,10 @@ from pathlib import Path
 from rollback_portal.instance import children, environment, keys
 from rollback_portal.instance.children import Child
 from rollback_portal.instance.commands.test import NOT_OURS
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import servers
 from rollback_portal.instance.databases.servers import Servers
 from rollback_portal.instance.environment import OWNERS_ONLY, Door
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.supervisor import Supervisor
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 
 from apps.providers import registry
-from apps.providers.base import (
+from rollback_portal.sdk.contract import (
     Access,
     Action,
     Call,
@@ -69,4 +69,4 @@ class Noop(Provider):
 
 def register() -> None:
     """Let this process know the provider."""
-    registry.BUILT_IN[Noop.slug] = f"{Noop.__module__}.{Noop.__qualname__}"
+    registry.BUILT_IN[Noop.slug] = __name__

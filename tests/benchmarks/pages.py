@@ -17,7 +17,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from tests.stories.demo import Instance
 
 TEAM = "motion-mavericks"

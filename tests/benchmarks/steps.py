@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from statistics import median, quantiles
 
 from rollback_portal.instance.children import Child
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from tests.benchmarks.ground import Ground
 
 NAMES = {

@@ -25,7 +25,7 @@ STATEMENTS_PER_STEP = 12
 def team(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Iterator[Team]:
     """A team whose hosting does nothing."""
     with monkeypatch.context() as added:
-        added.setitem(registry.BUILT_IN, noop.Noop.slug, f"{noop.__name__}.Noop")
+        added.setitem(registry.BUILT_IN, noop.Noop.slug, noop.__name__)
         _forget_what_is_installed()
         yield Team.make()
     _forget_what_is_installed()

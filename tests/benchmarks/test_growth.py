@@ -18,8 +18,8 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from apps.incidents import lifecycle, streams
+from apps.timeline.audit.verifier import verify
 from apps.timeline.models import Event
-from apps.timeline.record.verifier import verify
 from tests.deployments.factories import EnvironmentFactory
 
 SMALL, LARGE = 200, int(os.environ.get("EVENTS", "3000"))

@@ -25,7 +25,7 @@ from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.benchmarks.page_reader import reached
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

@@ -20,8 +20,8 @@ from django.utils import timezone
 
 from apps.timeline.anchors import lines, signatures
 from apps.timeline.anchors.writer import anchor_due
+from apps.timeline.audit.verifier import verify
 from apps.timeline.models import Event
-from apps.timeline.record.verifier import verify
 from tests.accounts.factories import OrganisationFactory
 
 SMALL, LARGE = 300, 1_200

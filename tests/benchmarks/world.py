@@ -12,7 +12,7 @@ from apps.playbooks.models import Revision
 from apps.providers.models import Connection
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

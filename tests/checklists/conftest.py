@@ -9,7 +9,7 @@ import pytest
 from django.utils import timezone
 
 from apps.checklists import lifecycle
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.stage import environment, ian, mallory, page, program, stella

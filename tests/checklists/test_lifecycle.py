@@ -10,8 +10,8 @@ from django.db import DatabaseError, connections, transaction
 from apps.checklists import lifecycle
 from apps.checklists.models import Checklist, Item, Tick
 from apps.incidents.next_step import promised
-from apps.timeline.answers import Forbidden, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from apps.timeline.models import Event
 from tests.checklists.conftest import ITEMS
 

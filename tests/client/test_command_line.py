@@ -21,7 +21,7 @@ from apps.deployments import lifecycle
 from apps.deployments.models import Deployment
 from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line, terminal, watching
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import TokenFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, stage
 

@@ -16,8 +16,8 @@ import yaml
 
 from apps.deployments import lifecycle, plans
 from apps.deployments.models import Deployment, Environment
-from apps.timeline.log import SYSTEM
-from rollback_portal.instance.places import ROOT
+from apps.timeline.audit_log import SYSTEM
+from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.serving import serving
 from tests.deployments.factories import EnvironmentFactory

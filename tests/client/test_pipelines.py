@@ -14,7 +14,7 @@ import pytest
 import yaml
 from django.test import Client
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text())["runs"]["steps"][0]
 JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())

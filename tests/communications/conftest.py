@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from apps.communications.chat import accounts
-from apps.providers.conversing import Deed
+from rollback_portal.sdk.capabilities.chat import Deed
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import MIA, Workspace, path_in
 from tests.incidents.factories import IncidentFactory, place

@@ -9,9 +9,9 @@ from django.db.models import Q
 from django.urls import reverse
 
 from apps.approvals.models import Rung
-from apps.approvals.questions import expiry
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.reminders import remind, ways_to
+from apps.approvals.requests import expiry
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.reminders import remind, ways_to
 from apps.communications.chat import live_messages
 from apps.communications.chat.role_mentions import name_groups
 from apps.communications.models import LivingNotice, Notice
@@ -21,7 +21,7 @@ from apps.communications.outbox.outbox import change_loudness
 from apps.communications.updates.lifecycle import post_update
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
-from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import buttons, deliver, look_again
 from tests.incidents.factories import IncidentFactory, place

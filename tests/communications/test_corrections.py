@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat import live_messages
 from apps.communications.models import Update
 from apps.communications.notifications.routes import make_route

@@ -10,12 +10,12 @@ import pytest
 from django.db import connections
 from django.utils import timezone
 
-from apps.approvals.questions.lifecycle import ask
+from apps.approvals.requests.lifecycle import ask
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.outbox.outbox import begin_thread, put
-from apps.providers.calling import READ_TRIES
 from apps.timeline.models import Event
+from rollback_portal.sdk.api_client import READ_TRIES
 from tests.accounts.factories import PersonFactory
 
 

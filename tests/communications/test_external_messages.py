@@ -10,14 +10,14 @@ from django.db import DatabaseError, transaction
 
 from apps.accounts.models import Person, Role, RoleHolding
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.expiry import close_overdue
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.expiry import close_overdue
 from apps.communications.models import Update, WaitingUpdate
 from apps.communications.updates import approval
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.html import html_of

@@ -14,7 +14,7 @@ from apps.communications.models import Link
 from apps.communications.status_page import shared_links
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import notes
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.accounts.serving import Listener, serving
 
 pytestmark = pytest.mark.django_db

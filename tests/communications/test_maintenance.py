@@ -9,7 +9,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
@@ -17,8 +17,8 @@ from apps.communications.status_page import public_page
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.maintenance_news import tell_of_maintenance
 from apps.deployments.releases.windows import plan_window
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from tests.accounts.factories import PersonFactory
 from tests.communications.test_subscribing import ADA, deliver, mails
 from tests.providers.factories import ConnectionFactory

@@ -12,7 +12,7 @@ from apps.communications.notifications.routes import make_route
 from apps.communications.outbox.outbox import put
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 

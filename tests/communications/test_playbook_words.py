@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from apps.communications.notifications import delivery
 from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.ready_texts import ready_text
+from apps.communications.updates.message_templates import ready_text
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle
 from apps.incidents.commitments import open_pledges

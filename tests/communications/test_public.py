@@ -15,10 +15,10 @@ from apps.checks.models import ProbeRound
 from apps.communications.models import Component, StatusPage
 from apps.communications.status_page import public_page
 from apps.communications.updates.lifecycle import post_update
-from apps.communications.updates.public_silence import keep_from_the_public
+from apps.communications.updates.unannounced_incidents import keep_from_the_public
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.exceptions import Forbidden, Refused
 from tests.accounts.browsing import browsing, site
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -10,13 +10,13 @@ from urllib.parse import urlsplit
 import pytest
 
 from apps.approvals.models import Rung
-from apps.approvals.questions import expiry
-from apps.approvals.questions.lifecycle import ask
-from apps.approvals.questions.reminders import remind, unreached
+from apps.approvals.requests import expiry
+from apps.approvals.requests.lifecycle import ask
+from apps.approvals.requests.reminders import remind, unreached
 from apps.communications.models import Device, Notice
 from apps.communications.notifications import delivery, dispatcher
 from apps.communications.people import devices, preferences
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.communications.outside_people import Browser, mail_server, push_service
 from tests.incidents.factories import IncidentFactory

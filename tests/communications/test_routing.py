@@ -19,7 +19,7 @@ from apps.incidents import lifecycle
 from apps.incidents.affected import mark_affected
 from apps.incidents.models import Incident
 from apps.incidents.terms import name_clients
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 

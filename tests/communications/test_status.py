@@ -17,7 +17,7 @@ from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.rollbacks import events as runs
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 from tests.incidents.factories import released
 
 

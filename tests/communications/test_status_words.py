@@ -8,7 +8,7 @@ import re
 import pytest
 
 from apps.communications import status_words
-from tests.house.sources import ROOT, module_names
+from tests.conventions.sources import ROOT, module_names
 
 TEMPLATES = [
     *(f"templates/communications/{name}.html" for name in ("public", "_told", "_status", "status", "link")),

@@ -19,7 +19,7 @@ from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.providers.connections.webhooks import hook_received
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, place
 from tests.providers.factories import ConnectionFactory

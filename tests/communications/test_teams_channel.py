@@ -6,12 +6,12 @@ import json
 
 import pytest
 
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat.role_mentions import name_groups
 from apps.communications.models import Notice
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import deliver
 from tests.incidents.factories import IncidentFactory, place

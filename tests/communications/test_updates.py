@@ -12,7 +12,7 @@ from apps.communications.updates import lifecycle
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle as incidents
 from apps.incidents.next_step import promised
-from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from apps.timeline.models import Event
 
 

@@ -11,14 +11,14 @@ from django.utils import timezone
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
 from apps.approvals.models import Question, Vote
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.communications.chat import accounts
 from apps.communications.models import ChatAccount, Notice
 from apps.providers.connections.lifecycle import replace_credentials
-from apps.providers.conversing import Deed
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
+from rollback_portal.sdk.capabilities.chat import Deed
 from tests.accounts.factories import PersonFactory
 from tests.communications.workspace import MIA, Workspace, buttons, deliver, path_in
 from tests.communications.workspace import told as told_in

@@ -8,11 +8,11 @@ from urllib.parse import urlencode
 import pytest
 from django.test import Client
 
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.reminders import remind, ways_to
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.reminders import remind, ways_to
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery
-from apps.communications.notifications.trial import send_trial
+from apps.communications.notifications.sample_message import send_trial
 from apps.communications.people import preferences
 from apps.providers.connections import webhooks
 from tests.accounts.factories import PersonFactory

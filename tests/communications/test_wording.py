@@ -7,11 +7,11 @@ import re
 import pytest
 
 from apps.communications.models import Update
-from apps.communications.updates.ready_texts import ready_text, ready_texts
+from apps.communications.updates.message_templates import ready_text, ready_texts
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks import lifecycle
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from tests.incidents.factories import released
 from tests.providers.factories import ConnectionFactory
 

@@ -11,7 +11,7 @@ from factory.django import DjangoModelFactory
 
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Service
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 
 

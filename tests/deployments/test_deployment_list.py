@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from apps.accounts.lists.kinds import Asked
-from apps.accounts.lists.preview import bring, look
+from apps.accounts.bulk_import.kinds import Asked
+from apps.accounts.bulk_import.preview import bring, look
 from apps.accounts.models import Person
 from apps.deployments.deployment_list import DEPLOYMENTS, deployments_kept
 from apps.deployments.models import Deployment, Environment

@@ -7,8 +7,8 @@ import pytest
 from apps.accounts.roles import changes
 from apps.deployments import service_description
 from apps.deployments.service_description import Needed, change_service, read_line
-from apps.timeline.answers import Forbidden, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import browser, program
 from tests.deployments.factories import ServiceFactory

@@ -7,12 +7,12 @@ from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

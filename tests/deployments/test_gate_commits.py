@@ -8,8 +8,8 @@ from apps.accounts.models import Person
 from apps.deployments import lifecycle, plans
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.live_release import take_back
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from tests.accounts.factories import PersonFactory
 from tests.client.test_command_line import Say, say
 from tests.deployments.conftest import program

@@ -7,12 +7,12 @@ from django.test import Client
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import vote
+from apps.approvals.requests.lifecycle import vote
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.deployments.overview import in_production, production_of
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import browser, program

@@ -8,8 +8,8 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.deployments.models import Environment, Pin
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

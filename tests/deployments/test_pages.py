@@ -10,7 +10,7 @@ from apps.accounts.models import Organisation, Person
 from apps.deployments import lifecycle
 from apps.deployments.models import Deployment, Environment, Freeze, FreezeSwitch, Service
 from apps.deployments.overview import in_production, production_of
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.deployments.conftest import browser
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

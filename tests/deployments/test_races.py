@@ -12,7 +12,7 @@ import pytest
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import kill_switch, lifting
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.models import Environment
@@ -21,7 +21,7 @@ from apps.deployments.targets import probe as target_probe
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory

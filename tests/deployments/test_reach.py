@@ -11,7 +11,7 @@ from apps.deployments.models import Environment
 from apps.deployments.production.reach import reached_by
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory

@@ -8,12 +8,12 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle, plans
 from apps.deployments.models import Environment
 from apps.deployments.releases import gate, redeployment
-from apps.timeline.answers import Forbidden, Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import browser, program

@@ -11,9 +11,9 @@ from apps.accounts.models import Organisation
 from apps.deployments import overview
 from apps.deployments.models import Environment
 from apps.deployments.production.host import HostSays
-from apps.deployments.production.witnesses import believe_host
+from apps.deployments.production.live_sync import believe_host
 from apps.deployments.targets.candidates import resolve_target, suspects
-from apps.providers.hosting import Live
+from rollback_portal.sdk.capabilities.hosting import Live
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
 

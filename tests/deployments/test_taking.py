@@ -7,11 +7,11 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.deployments import lifecycle, occupancy
+from apps.deployments import lifecycle, reservations
 from apps.deployments.models import Occupancy
 from apps.deployments.releases.windows import cancel_window, plan_window, window_of, windows_of
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.deployments.conftest import browser
 from tests.deployments.factories import DeploymentFactory
@@ -31,30 +31,30 @@ def tom(mavericks):
 
 def test_whoever_comes_second_reads_who_has_it_and_can_ask(staging, ivo, tom, sam) -> None:
     until = timezone.now() + HOUR
-    taken = occupancy.take(staging, by=tom, reason="Agencies look at it.", until=until)
+    taken = reservations.take(staging, by=tom, reason="Agencies look at it.", until=until)
     with pytest.raises(Refused, match="in use by Tom until"):
-        occupancy.take(staging, by=ivo, reason="A hotfix", until=until)
+        reservations.take(staging, by=ivo, reason="A hotfix", until=until)
     client = browser(ivo)
     assert "Ask Tom for it" in client.get("/services/portal/").content.decode()
     assert client.post("/services/portal/staging/wishes/", {"reason": "A hotfix"}).status_code == 302
     with pytest.raises(Refused, match="moment ago"):
-        occupancy.ask_for(staging, by=ivo, reason="Now")
+        reservations.ask_for(staging, by=ivo, reason="Now")
     with pytest.raises(Forbidden):
-        occupancy.give_back(taken, by=ivo)
+        reservations.give_back(taken, by=ivo)
     with pytest.raises(Forbidden):
-        occupancy.take(staging, by=sam, reason="To look", until=until)
-    occupancy.give_back(taken, by=tom)
-    assert occupancy.take(staging, by=ivo, reason="A hotfix", until=until).person == ivo
+        reservations.take(staging, by=sam, reason="To look", until=until)
+    reservations.give_back(taken, by=tom)
+    assert reservations.take(staging, by=ivo, reason="A hotfix", until=until).person == ivo
 
 
 def test_it_is_free_by_itself_when_the_time_is_over(staging, production, ivo, tom) -> None:
-    occupancy.take(staging, by=tom, reason="A drill", until=timezone.now() + HOUR)
+    reservations.take(staging, by=tom, reason="A drill", until=timezone.now() + HOUR)
     Occupancy.objects.update(until=timezone.now() - HOUR)
-    assert occupancy.user_of(staging) is None
-    occupancy.take(staging, by=ivo, reason="A hotfix", until=timezone.now() + HOUR)
+    assert reservations.user_of(staging) is None
+    reservations.take(staging, by=ivo, reason="A hotfix", until=timezone.now() + HOUR)
     assert Occupancy.objects.filter(released_at=None).count() == 1
     with pytest.raises(Unacceptable, match="customers"):
-        occupancy.take(production, by=ivo, reason="Mine", until=timezone.now() + HOUR)
+        reservations.take(production, by=ivo, reason="Mine", until=timezone.now() + HOUR)
 
 
 def test_a_window_holds_what_went_out_in_it(production, tom, sam) -> None:

@@ -15,8 +15,8 @@ from apps.deployments.targets.candidates import SHOWN, known_good, resolve_targe
 from apps.deployments.targets.probe import probe_due, probe_targets
 from apps.deployments.targets.suspects import suspects
 from apps.providers.simulation import Simulators
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from tests.deployments.conftest import browser, program
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.html import html_of

@@ -16,13 +16,13 @@ from apps.deployments import lifecycle
 from apps.deployments.models import Environment
 from apps.deployments.production import host as hosted
 from apps.deployments.production import host_watch
-from apps.deployments.production.statement import state
-from apps.deployments.production.witnesses import believe_address, believe_host
+from apps.deployments.production.live_status import state
+from apps.deployments.production.live_sync import believe_address, believe_host
 from apps.deployments.targets.candidates import known_good
-from apps.providers.hosting import HostedDeployment, Live
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, Live
 from tests.deployments.conftest import program
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

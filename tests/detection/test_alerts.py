@@ -15,8 +15,8 @@ from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.providers.models import Connection
 from apps.providers.registry import provider
-from apps.timeline.answers import Forbidden
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory

@@ -11,20 +11,20 @@ from django.db import DatabaseError, transaction
 from django.utils import timezone
 
 from apps.accounts.models import RoleHolding
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.standing_votes import grant_as_agreed
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.pre_approvals import grant_as_agreed
 from apps.communications.models import Update
-from apps.communications.updates.automatic_words import tell_of_automatic_rollbacks
+from apps.communications.updates.auto_rollback_updates import tell_of_automatic_rollbacks
 from apps.deployments.freezes import lifecycle as freezes
-from apps.detection import standing_agreements, watches
+from apps.detection import pre_approvals, watches
 from apps.detection.measuring_rounds import look_at
 from apps.detection.models import Proposal, Watch
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Forbidden, Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused
 from tests.detection.conftest import WATCHED
 from tests.detection.test_story import arm, look, report
 from tests.racing import racers
@@ -62,7 +62,7 @@ def test_postgres_lets_nothing_begin_that_was_not_agreed_beforehand(calm: Any, w
         with transaction.atomic():
             change()
             try:
-                standing_agreements.begin(Proposal.objects.get(pk=proposal.pk))
+                pre_approvals.begin(Proposal.objects.get(pk=proposal.pk))
                 because = ""
             except Refused as refusal:
                 because = refusal.message
@@ -72,12 +72,12 @@ def test_postgres_lets_nothing_begin_that_was_not_agreed_beforehand(calm: Any, w
     freeze = {"stops": "rollbacks", "scope": "organisation", "reason": "Stop"}
     left = RoleHolding.objects.filter(person=calm.cleo)
     assert (
-        refused(lambda: standing_agreements.end(armed, by=calm.ava, because="enough"))
+        refused(lambda: pre_approvals.end(armed, by=calm.ava, because="enough"))
         == "What was agreed beforehand is over."
     )
     assert refused(lambda: freezes.freeze(calm.organisation, by=calm.rae, **freeze)) == "Rollbacks are frozen here."
     assert "could not agree to it any more" in refused(left.delete)
-    standing_agreements.begin(proposal)
+    pre_approvals.begin(proposal)
     proposal.rollback.refresh_from_db()
     assert proposal.rollback.state == "queued"
 
@@ -85,7 +85,7 @@ def test_postgres_lets_nothing_begin_that_was_not_agreed_beforehand(calm: Any, w
 def test_stakeholders_hear_of_a_rollback_that_began_by_itself(calm: Any, watch: Watch, armed: Any) -> None:
     proposal = proposed(calm, watch, armed)
     assert tell_of_automatic_rollbacks() == 0
-    standing_agreements.begin(proposal)
+    pre_approvals.begin(proposal)
     lifecycle.begin_recovery(proposal.rollback.incident)
     assert [tell_of_automatic_rollbacks(), tell_of_automatic_rollbacks()] == [1, 0]
     assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
@@ -101,20 +101,20 @@ def test_without_the_row_that_covers_it_no_earlier_vote_counts(calm: Any, watch:
 
 
 def test_those_are_asked_who_must_agree_to_a_start_and_it_ends_for_another_revision(calm: Any, watch: Watch) -> None:
-    agreement = standing_agreements.ask(watch, by=calm.rae, days=7, every_minutes=60)
+    agreement = pre_approvals.ask(watch, by=calm.rae, days=7, every_minutes=60)
     question = agreement.question
     assert [seat.roles for seat in question.seats.all()] == [["founder"], ["client-success-lead"]]
     with pytest.raises(Refused, match="asked about this already"):
-        standing_agreements.ask(watch, by=calm.rae, days=7, every_minutes=60)
+        pre_approvals.ask(watch, by=calm.rae, days=7, every_minutes=60)
     with pytest.raises(Forbidden):
         questions.vote(question, by=calm.rae, decision="approve", content_hash=question.content_hash)
-    assert standing_agreements.in_force(watch) is None
+    assert pre_approvals.in_force(watch) is None
     for person in (calm.ava, calm.cleo):
         questions.vote(question, by=person, decision="approve", content_hash=question.content_hash)
-    assert standing_agreements.in_force(watch) == agreement
+    assert pre_approvals.in_force(watch) == agreement
     calm.publish(WATCHED.replace("name: Only hosting", "name: Changed"))
     fresh = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
-    assert standing_agreements.in_force(fresh) is None
+    assert pre_approvals.in_force(fresh) is None
     report(calm)
     look(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
@@ -124,15 +124,15 @@ def test_what_destroys_something_never_begins_by_itself(calm: Any) -> None:
     text = WATCHED.replace("steps:", "losses: [Carts are empty afterwards.]\nsteps:")
     watch = watches.begin(calm.publish(text).playbook, calm.environment, by=calm.rae, severity="P1")
     with pytest.raises(Refused, match="people decide about it each time"):
-        standing_agreements.ask(watch, by=calm.rae, days=7, every_minutes=60)
+        pre_approvals.ask(watch, by=calm.rae, days=7, every_minutes=60)
 
 
 def test_ending_it_and_a_start_never_both_hold(calm: Any, watch: Watch, armed: Any) -> None:
     proposal = proposed(calm, watch, armed)
     with racers(2) as two:
         ended, begun = two.overlapping(
-            lambda: standing_agreements.end(armed, by=calm.ava, because="enough"),
-            lambda: standing_agreements.begin(Proposal.objects.get(pk=proposal.pk)),
+            lambda: pre_approvals.end(armed, by=calm.ava, because="enough"),
+            lambda: pre_approvals.begin(Proposal.objects.get(pk=proposal.pk)),
         )
     assert ended
     assert not begun

@@ -9,8 +9,8 @@ from typing import Any
 from django.utils import timezone
 
 from apps.checks.models import ProbeRound
-from apps.detection.beginning import first_of_spell
 from apps.detection.measurement import is_readable, look
+from apps.detection.onset import first_of_spell
 from apps.detection.trigger import Look, Seen, is_measured, judge, key_of
 from apps.playbooks.definition.guidance import Trigger
 from tests.accounts.factories import OrganisationFactory

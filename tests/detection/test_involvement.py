@@ -12,9 +12,9 @@ from django.test import Client
 
 from apps.accounts.access import tokens
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments import lifecycle as deployments
-from apps.detection import involvement, standing_agreements, user_reports, watches
+from apps.detection import conflict_of_interest, pre_approvals, user_reports, watches
 from apps.detection.models import Watch
 from apps.detection.trigger import Seen
 from apps.playbooks import lifecycle as playbooks
@@ -23,8 +23,8 @@ from apps.providers.connections import credentials
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Forbidden
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Forbidden
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED
@@ -99,7 +99,7 @@ def test_changing_what_is_measured_and_publishing_alone_count_too(calm: Any, wat
 
     def causes(trigger: Trigger) -> dict[str, str]:
         now = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
-        return involvement.causes_of(now, trigger, seen)
+        return conflict_of_interest.causes_of(now, trigger, seen)
 
     fails = Trigger(signal="health_check_failures", above=2)
     rae = {str(calm.rae.pk): "turned on its automatic proposal"}
@@ -123,7 +123,7 @@ def test_a_programs_reports_are_those_of_who_made_its_token(calm: Any, watch: Wa
     answer = desk.post("/api/v1/user-reports", about, content_type="application/json")
     assert answer.status_code == 201, answer.json()
     seen = Seen("", database_now() - timedelta(seconds=1))
-    found = involvement.causes_of(watch, Trigger(signal="critical_reports", above=1), seen)
+    found = conflict_of_interest.causes_of(watch, Trigger(signal="critical_reports", above=1), seen)
     assert found[str(admin.pk)] == "reported it"
 
 
@@ -134,4 +134,4 @@ def test_what_was_agreed_beforehand_counts_only_with_somebody_else(calm: Any, wa
     assert rollback.state == "awaiting_approval"
     told = " ".join(rollback.incident.events.values_list("text", flat=True))
     assert "Whoever agreed beforehand has brought this about" in told
-    assert standing_agreements.in_force(watch) is not None, "the next time others may report it"
+    assert pre_approvals.in_force(watch) is not None, "the next time others may report it"

@@ -5,20 +5,13 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.checks.models import ProbeRound
 from apps.communications.models import Notice
 from apps.communications.notifications import alarms
 from apps.communications.notifications.delivery import deliver_due
 from apps.deployments.models import Deployment, Environment
-from apps.detection import (
-    alert_rules,
-    measuring_rounds,
-    standing_agreements,
-    user_reports,
-    verdicts,
-    watches,
-)
+from apps.detection import alert_rules, measuring_rounds, pre_approvals, user_reports, verdicts, watches
 from apps.detection.alarms import raise_alarm
 from apps.detection.models import Alarm, Proposal, Watch
 from apps.detection.trigger import key_of
@@ -26,8 +19,8 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.health import health
 from apps.incidents.models import Incident
 from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import WATCHED
@@ -40,7 +33,7 @@ SECRET = "a-secret-of-my-own"
 
 def arm(stage: Any, watch: Watch) -> Any:
     """Let those agree beforehand who must agree to a start."""
-    agreement = standing_agreements.ask(watch, by=stage.rae, days=7, every_minutes=60)
+    agreement = pre_approvals.ask(watch, by=stage.rae, days=7, every_minutes=60)
     for person in (stage.ava, stage.cleo):
         lifecycle.vote(agreement.question, by=person, decision="approve", content_hash=agreement.question.content_hash)
     return agreement

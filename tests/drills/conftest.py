@@ -8,7 +8,7 @@ from django.utils import timezone
 from apps.deployments import lifecycle
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.models import Playbook
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.incidents.factories import released
 from tests.incidents.stage import environment, ian, mallory, page, program, stella
 

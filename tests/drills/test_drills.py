@@ -20,8 +20,8 @@ from apps.playbooks.definition.drill_dates import following
 from apps.rollbacks import proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
-from apps.timeline.answers import Missing, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 from tests.providers.factories import ConnectionFactory
 
 

@@ -11,11 +11,11 @@ from typing import Any
 
 from django.db import DatabaseError, connection, connections
 
-from apps.providers.base import Outcome
 from apps.rollbacks.engine import loop
 from apps.rollbacks.engine import worker as polling
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
+from rollback_portal.sdk.contract import Outcome
 from tests.faults.collecting import collect, journal_of
 from tests.faults.evidence import Evidence, Limits, Operation
 from tests.faults.surgery import replaced

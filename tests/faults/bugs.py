@@ -21,8 +21,6 @@ import httpx
 from django.conf import settings
 from django.db import DatabaseError, connection, connections, transaction
 
-from apps.providers import http
-from apps.providers.base import Observation, Seen
 from apps.providers.connections import webhooks
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import (
@@ -32,11 +30,13 @@ from apps.rollbacks.engine import (
     scheduler,
 )
 from apps.rollbacks.lease import lease
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.states import ACTIVE, AttemptState
-from apps.timeline import log
-from apps.timeline.answers import Refused
-from apps.timeline.record import batch
+from apps.timeline import audit_log
+from apps.timeline.audit import batch
+from apps.timeline.exceptions import Refused
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import Observation, Seen
 from tests.faults.surgery import replaced, rewritten, without_constraint, without_index, without_trigger
 
 Switch = Callable[[], AbstractContextManager[None]]
@@ -213,7 +213,7 @@ def _three_tries(exchange: Callable[..., Any]) -> Callable[..., Any]:
     return tried
 
 
-bug(10, "http-retries", "V1", "V15", process=[around(http, "_exchange", _three_tries)])
+bug(10, "http-retries", "V1", "V15", process=[around(http_client, "_exchange", _three_tries)])
 
 
 def _first_look(judge: Callable[..., reconciler.Verdict]) -> Callable[..., reconciler.Verdict]:
@@ -229,7 +229,7 @@ def _write_later(event: Any, *, last: bool) -> None:
 
 bug(
     12, "record-after-commit", "V10",
-    process=[swap(log, "batch", SimpleNamespace(**{**vars(batch), "insert": _write_later}))],
+    process=[swap(audit_log, "batch", SimpleNamespace(**{**vars(batch), "insert": _write_later}))],
     database=[lambda: rewritten("demand_event", ("IF EXISTS", "IF true OR EXISTS"))],
 )  # fmt: skip
 

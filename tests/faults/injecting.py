@@ -12,9 +12,9 @@ import time
 from collections.abc import Callable
 
 from apps.rollbacks.lease.failpoints import NAMES
-from tests.faults.deeds import DEEDS
-from tests.faults.deeds.database import count_commits
-from tests.faults.deeds.lines import PG_LINKS, VIEWERS
+from tests.faults.actions import DEEDS
+from tests.faults.actions.database import count_commits
+from tests.faults.actions.lines import PG_LINKS, VIEWERS
 from tests.faults.rig import WORKERS, Rig
 from tests.faults.tally import Tally
 from tests.faults.watching import Watch

@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.processes import dying_with_us
 
 

@@ -24,7 +24,7 @@ from apps.providers.simulation import Simulators
 from apps.rollbacks.lease.lease import SCHEMA_EPOCH
 from rollback_portal.instance import keys
 from rollback_portal.instance.commands.test import NOT_OURS
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.processes import dying_with_us
 from tests.faults import playbooks
 from tests.faults.clients import User

@@ -9,17 +9,17 @@ from uuid import uuid4
 
 from django.db import DatabaseError
 
-from apps.providers.base import Outcome
-from apps.providers.slack.provider import Slack
-from apps.providers.upstash.provider import Upstash
+from apps.providers.adapters.slack.provider import Slack
+from apps.providers.adapters.upstash.provider import Upstash
 from apps.rollbacks import events
 from apps.rollbacks.engine import attempts, loop
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import AttemptState
 from apps.rollbacks.transitions import move_attempt
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk.contract import Outcome
 from tests.faults.acting import (
     CLEAR,
     ONE_FLAG,

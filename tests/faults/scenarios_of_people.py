@@ -15,15 +15,15 @@ from django.test import Client
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import lifecycle as freezes
-from apps.providers.base import Outcome
-from apps.providers.launchdarkly.provider import LaunchDarkly
+from apps.providers.adapters.launchdarkly.provider import LaunchDarkly
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
+from rollback_portal.sdk.contract import Outcome
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.faults import bugs
 from tests.faults.acting import (

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from rollback_portal.instance import environment, privileges, programs
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases import postgres, valkey
-from rollback_portal.instance.places import ROOT
 from rollback_portal.instance.processes import dying_with_us
 
 READY_WITHIN = 60.0

@@ -17,7 +17,7 @@ from apps.deployments import lifecycle
 from apps.incidents import lifecycle as incidents
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as providers
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.faults.playbooks import CONNECTIONS
 
 SCOPES = ("read", "write", "approve", "admin")

@@ -9,7 +9,7 @@ from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.faults.acting import ONE_FLAG, SAY, playbook
 from tests.faults.checker import needless_calls, violations
 from tests.faults.collecting import collect, journal_of

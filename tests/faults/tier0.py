@@ -16,9 +16,9 @@ from typing import Any
 
 from apps.rollbacks.lease.failpoints import NAMES
 from tests.faults import campaign, trouble
+from tests.faults.actions import DEEDS
+from tests.faults.actions.database import at_commit
 from tests.faults.clients import Clients
-from tests.faults.deeds import DEEDS
-from tests.faults.deeds.database import at_commit
 from tests.faults.forking import Child
 from tests.faults.history import History
 from tests.faults.injecting import DIED_AT_FAILPOINT, Injector

@@ -15,7 +15,7 @@ from apps.deployments import lifecycle as deployments
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 
 

@@ -8,8 +8,8 @@ from apps.deployments.service_description import Needed, change_service, parts_o
 from apps.incidents import terms
 from apps.incidents.affected import mark_affected, touched
 from apps.incidents.models import Incident
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, place

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from apps.accounts.lists.kinds import Asked
-from apps.accounts.lists.preview import bring, look
+from apps.accounts.bulk_import.kinds import Asked
+from apps.accounts.bulk_import.preview import bring, look
 from apps.incidents import terms
 from apps.incidents.client_list import CLIENTS
-from apps.timeline.answers import Forbidden
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden
 from tests.accounts.factories import PersonFactory
 
 

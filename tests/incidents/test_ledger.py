@@ -13,8 +13,8 @@ from apps.communications.updates.lifecycle import post_update
 from apps.incidents import lifecycle
 from apps.incidents.commitments import ledger, open_pledges
 from apps.incidents.models import Incident
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory
 

@@ -12,8 +12,8 @@ from django.utils import timezone
 from apps.incidents import lifecycle, notes
 from apps.incidents.models import Incident
 from apps.incidents.states import MOVES
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.incidents.factories import IncidentFactory, place, released

@@ -12,8 +12,8 @@ from django.test.utils import CaptureQueriesContext
 from apps.accounts import lifecycle
 from apps.communications.updates.lifecycle import post_update
 from apps.incidents import notes, streams
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.live import topics
-from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event
 from tests.incidents.factories import IncidentFactory
 

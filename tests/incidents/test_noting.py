@@ -19,7 +19,7 @@ from apps.incidents.models import Note
 from apps.incidents.page import timeline
 from apps.incidents.page.timeline import Wanted
 from apps.incidents.streams import INSIDE
-from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory

@@ -14,8 +14,8 @@ from apps.deployments import lifecycle as deployments
 from apps.deployments.releases import redeployment
 from apps.incidents import terms
 from apps.incidents.models import Incident
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.html import html_of

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import yaml
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]
 IMAGES_COMMAND = re.findall(r'"([^"]+)"', (ROOT / "Dockerfile").read_text().splitlines()[-1])

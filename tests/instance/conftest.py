@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.instance.commands.test import NOT_OURS
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.databases import servers
-from rollback_portal.instance.places import ROOT, Places
 
 
 @contextlib.contextmanager

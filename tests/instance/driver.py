@@ -9,8 +9,8 @@ from signal import SIGINT, SIGKILL, SIGQUIT
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance import processes
 from rollback_portal.instance.children import Child
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.supervisor import Supervisor
 
 # Writes its name when it is told to end, then does.

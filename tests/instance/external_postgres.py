@@ -18,8 +18,8 @@ from django.contrib.contenttypes.models import ContentType
 from django.db import connections
 
 from rollback_portal.instance import environment, privileges, programs
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases import postgres
-from rollback_portal.instance.places import ROOT
 from tests import template
 from tests.faults.servers import Server
 

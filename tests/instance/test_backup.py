@@ -9,7 +9,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from rollback_portal.backup import _opened
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 from tests.instance.test_portal import run
 
 

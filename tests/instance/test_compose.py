@@ -18,9 +18,9 @@ from django.core.management import get_commands, load_command_class
 
 from rollback_portal import environment as env
 from rollback_portal.instance.commands import launch
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.keys import MAKERS
-from rollback_portal.instance.places import ROOT
-from tests.house.sources import document, quoted, rows
+from tests.conventions.sources import document, quoted, rows
 
 COMPOSE = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]

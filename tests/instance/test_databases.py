@@ -13,8 +13,8 @@ import psycopg
 import pytest
 import redis
 
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import postgres, servers
-from rollback_portal.instance.places import Places
 from tests.instance.conftest import data_directory
 from tests.instance.watching import Driven, eventually, gone, pid_of
 

@@ -14,9 +14,9 @@ from psycopg_pool.base import AttemptWithBackoff
 
 from rollback_portal.environment import celery_broker, database
 from rollback_portal.instance import children, environment
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.environment import Door
 from rollback_portal.instance.keys import MAKERS
-from rollback_portal.instance.places import Places
 
 SOCKETS = Path("/tmp/portal-x y")
 SECRETS = {name: make() for name, make in MAKERS.items()}

@@ -9,8 +9,8 @@ from pathlib import Path, PurePath
 
 import pytest
 
-from rollback_portal.instance.places import ROOT
-from tests.house.sources import document
+from rollback_portal.instance.data_dir import ROOT
+from tests.conventions.sources import document
 
 
 def in_build_context(path: str) -> bool:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.instance import install
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 NAMED = re.compile(r"^([\w.-]+)==(\S+)", re.MULTILINE)
 

@@ -9,8 +9,8 @@ import psycopg
 import pytest
 
 from rollback_portal.instance.commands import check, kept_cluster
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.places import ROOT, Places
 from rollback_portal.instance.preparation import fingerprint
 from rollback_portal.instance.supervisor import Supervisor
 from tests import template

@@ -3,8 +3,8 @@
 import pytest
 from cryptography.fernet import Fernet
 
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.keys import keys
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.terminal import Trouble
 
 

@@ -14,12 +14,12 @@ from apps.accounts import lifecycle
 from apps.accounts.access.tokens import create_token
 from apps.accounts.models import Organisation, Person
 from apps.demo.world import TEAMS
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal import doctor
 from rollback_portal.instance import environment, kind
 from rollback_portal.instance.commands import options
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.environment import Door
-from rollback_portal.instance.places import ROOT, Places
 from rollback_portal.management.commands.prepare import demand_the_same_kind
 from tests.accounts.factories import PASSWORD, OrganisationFactory
 

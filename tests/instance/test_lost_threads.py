@@ -5,7 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.lost_threads import NO_MEMORY, WORDS
 
 BEGINNING = """

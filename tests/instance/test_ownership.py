@@ -13,8 +13,8 @@ import pytest
 import redis
 
 from rollback_portal.instance import processes
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.databases import servers
-from rollback_portal.instance.places import ROOT, Places
 from tests.instance.watching import Driven, eventually, pid_of
 
 

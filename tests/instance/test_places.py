@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.instance.places import MARK, InUse, Places
+from rollback_portal.instance.data_dir import MARK, InUse, Places
 from rollback_portal.instance.terminal import Trouble
 
 HOLD = (
-    "import sys, pathlib, signal; from rollback_portal.instance.places import Places\n"
+    "import sys, pathlib, signal; from rollback_portal.instance.data_dir import Places\n"
     "with Places(pathlib.Path(sys.argv[1])).held('demo'): print('held', flush=True); signal.pause()"
 )
 

@@ -7,7 +7,7 @@ import pytest
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.commands import management_commands, portal
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 
 def run(env: dict[str, str], *arguments: str) -> "subprocess.CompletedProcess[str]":

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.privileges import Runner, housing
 from rollback_portal.instance.terminal import Trouble
 

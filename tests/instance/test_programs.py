@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from rollback_portal.instance import privileges, programs
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import postgres
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.privileges import Runner
 from rollback_portal.instance.terminal import Trouble
 

@@ -6,9 +6,9 @@ import subprocess
 import pytest
 
 from rollback_portal.instance import children, environment, readiness
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.environment import Door
 from rollback_portal.instance.keys import MAKERS
-from rollback_portal.instance.places import ROOT, Places
 from tests.free_ports import a_free_port
 from tests.instance.watching import eventually
 

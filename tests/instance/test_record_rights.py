@@ -18,8 +18,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.places import ROOT
 from tests.free_ports import a_free_port
 from tests.instance.composed import Compose
 from tests.instance.conftest import data_directory

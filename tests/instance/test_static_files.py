@@ -13,7 +13,7 @@ from django.test import Client
 
 from rollback_portal import static_files
 from rollback_portal.bundles import BUNDLES, Bundle
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 FOR_EVER = "max-age=315360000, public, immutable"
 

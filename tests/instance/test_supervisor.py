@@ -10,8 +10,8 @@ import pytest
 
 from rollback_portal.instance import processes
 from rollback_portal.instance.children import Child
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.logs import PUT_ASIDE_AT
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import Trouble, telling_shortages
 from tests.instance.watching import Driven, eventually, gone, pid_of

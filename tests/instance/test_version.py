@@ -12,7 +12,7 @@ import yaml
 from django.test import Client
 
 from rollback_portal.distribution import VERSION
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from tests.accounts.factories import PersonFactory
 from tests.instance.test_compose import SERVICES, documented_settings
 

@@ -5,15 +5,12 @@ import os
 import subprocess
 import sys
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
-from apps.playbooks.definition import catalogue
 from apps.providers.simulation import Simulators
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.places import ROOT
-from rollback_portal.warm_up import warm_up
 from tests.instance.watching import Driven
 
 COMMANDS = (
@@ -73,12 +70,6 @@ def test_commands_import_nothing_inside_a_transaction(
 @pytest.mark.parametrize("start", [START_WORKER, START_WEB], ids=["worker", "web"])
 def test_servers_load_lazy_modules_before_they_take_work(start: str) -> None:
     modules = subprocess.check_output([sys.executable, "-c", REPORT_MODULES + start], cwd=ROOT, text=True).split()
-    assert {"rollback_portal.urls", "apps.providers.twilio.provider", "holidays.countries"} - set(modules) == set()
-
-
-def test_a_broken_provider_package_is_logged_and_does_not_stop_the_process(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
-    monkeypatch.setattr(catalogue, "installed", Mock(side_effect=ImportError))
-    warm_up()
-    assert [record.exc_info[0] for record in caplog.records if record.exc_info] == [ImportError]
+    assert {"rollback_portal.urls", "apps.providers.adapters.twilio.provider", "holidays.countries"} - set(
+        modules
+    ) == set()

@@ -11,7 +11,7 @@ import pytest
 from hatchling.builders.wheel import WheelBuilder
 
 from rollback_portal.distribution import VERSION
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 BESIDE = ("apps", "templates", "static", "playbooks")
 ASK = """
@@ -21,6 +21,13 @@ from rollback_portal.instance import programs
 print(distribution.called("portal audit verify"), *distribution.usual_data(), programs.RUNTIME.exists(), sep="|")
 sys.argv = ["rollback-portal", "--version"]
 command.main()
+"""
+IMPORT_SDK = """
+import importlib, pkgutil
+from rollback_portal import sdk
+for module in pkgutil.walk_packages(sdk.__path__, "rollback_portal.sdk."):
+    importlib.import_module(module.name)
+print(*sdk.__path__)
 """
 
 
@@ -41,6 +48,13 @@ def test_it_brings_one_name_and_every_file(installed: Path) -> None:
         here = {path.relative_to(ROOT) for path in (ROOT / folder).rglob("*") if path.is_file()}
         there = {path.relative_to(home) for path in (home / folder).rglob("*") if path.is_file()}
         assert {path for path in here if "__pycache__" not in path.parts} == there
+
+
+def test_sdk_is_typed_and_importable_without_django_settings(installed: Path, tmp_path: Path) -> None:
+    env = {"PYTHONPATH": str(installed), "PYTHONDONTWRITEBYTECODE": "1"}
+    result = subprocess.run([sys.executable, "-c", IMPORT_SDK], env=env, cwd=tmp_path, capture_output=True, text=True)
+    assert result.stdout.strip() == str(installed / "rollback_portal" / "sdk"), result.stderr
+    assert (installed / "rollback_portal" / "py.typed").is_file()
 
 
 def test_it_asks_for_the_locked_versions(installed: Path) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 
 DRIVER = Path(__file__).with_name("driver.py")
 

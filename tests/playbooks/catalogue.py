@@ -1,7 +1,7 @@
 """A catalogue with the actions of contract version 1, as the providers declare them."""
 
 from apps.playbooks.definition.catalogue import Catalogue, Offer, catalogue_of
-from apps.providers.base import Action, IdempotencyClass, Parameter, Risk
+from rollback_portal.sdk.contract import Action, IdempotencyClass, Parameter, Risk
 from tests.providers.foreign import Foreign
 
 

@@ -9,7 +9,7 @@ from factory.django import DjangoModelFactory
 
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 from tests.playbooks.examples import SMALLEST
 

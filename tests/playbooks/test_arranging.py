@@ -10,7 +10,7 @@ from apps.playbooks.editor import drafts, step_actions
 from apps.playbooks.editor.new_steps import new_step, offered_steps
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
-from apps.timeline.answers import Missing, Refused, Unacceptable
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 from tests.html import html_of
 from tests.playbooks.conftest import browser
 from tests.playbooks.examples import SMALLEST

@@ -9,11 +9,11 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.playbooks import library, lifecycle, review, upkeep
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.conftest import browser, program
 from tests.playbooks.examples import SMALLEST

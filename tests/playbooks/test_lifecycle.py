@@ -7,7 +7,7 @@ from apps.playbooks import library, lifecycle
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import content_hash
 from apps.playbooks.models import Playbook, Revision
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.playbooks.examples import SMALLEST
 from tests.playbooks.factories import RevisionFactory

@@ -17,7 +17,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import document
 from apps.playbooks.models import Revision
 from apps.playbooks.shipped import shipped
-from tests.house.sources import document as page_of
+from tests.conventions.sources import document as page_of
 from tests.playbooks.conftest import browser
 from tests.playbooks.examples import FULLEST, SMALLEST, slug_of
 from tests.playbooks.factories import RevisionFactory

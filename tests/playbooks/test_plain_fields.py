@@ -23,8 +23,8 @@ from apps.playbooks.file_format.writer import document, to_yaml
 from apps.playbooks.shipped import shipped
 from apps.playbooks.yaml_text.problems import Invalid
 from apps.playbooks.yaml_text.reader import read
-from tests.house.sources import document as page_of
-from tests.house.sources import quoted
+from tests.conventions.sources import document as page_of
+from tests.conventions.sources import quoted
 from tests.playbooks.examples import SMALLEST
 
 SAID = "motto: Calm is contagious\nproverbs: [One step at a time]\nringers: 3\nsung: true\nloudness: critical\n"

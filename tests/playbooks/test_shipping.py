@@ -9,7 +9,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.lifecycle import keep_shipped
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_shipped, shipped
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.playbooks.examples import SMALLEST
 from tests.playbooks.factories import RevisionFactory

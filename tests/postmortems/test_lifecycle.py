@@ -20,10 +20,10 @@ from apps.postmortems.document import markdown_of
 from apps.postmortems.html_as_text import without_html
 from apps.postmortems.meeting import calendar_file, those_who_were_there
 from apps.postmortems.models import Postmortem, Wording
-from apps.postmortems.outside import document_for_outside
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.postmortems.public_version import document_for_outside
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.django_db(transaction=True)

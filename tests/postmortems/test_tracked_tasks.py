@@ -102,8 +102,8 @@ def test_without_webhooks_it_is_seen_at_the_next_look(slug, task, outside):
     close(outside, slug, dropped=True)
     assert tracked_tasks.look_due() == 0, "each issue is read once in ten minutes"
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("apps.accounts.tries.counted", lambda key: 0)
-        patch.setattr("apps.accounts.tries.count", lambda key, window: 1)
+        patch.setattr("apps.accounts.attempt_counter.counted", lambda key: 0)
+        patch.setattr("apps.accounts.attempt_counter.count", lambda key, window: 1)
         assert tracked_tasks.look_due() == 1
     task.refresh_from_db()
     assert task.state == "not_applicable"

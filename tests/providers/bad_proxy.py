@@ -10,10 +10,10 @@ from http.client import HTTPConnection
 from typing import Any
 from urllib.parse import parse_qs
 
-from apps.providers.http import MAX_BYTES
 from apps.providers.simulation.messages import Request
 from apps.providers.simulation.registry import simulators
 from apps.providers.simulation.routing import READING
+from rollback_portal.sdk.http_client import MAX_BYTES
 from tests.providers.raw import RawServer, Respond, Seen, answer
 
 PAGE = b"<html><body><h1>502 Bad Gateway</h1></body></html>"

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from apps.providers.base import Call
+from rollback_portal.sdk.contract import Call
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 import stamina
 
-from apps.providers import http
-from apps.providers.base import Access, Sending
-from apps.providers.calling import READ_TRIES
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.api_client import READ_TRIES
+from rollback_portal.sdk.contract import Access, Sending
 from tests.providers.interfaces import excerpt
 from tests.providers.interfaces.recording import Exchange, recorded
 from tests.providers.raw import RawServer, Respond, answer
@@ -94,5 +94,5 @@ def again(sending: Sending) -> Sending:
 def log() -> Iterator[list[str]]:
     """Collect the log lines of every exchange of the test."""
     lines: list[str] = []
-    with http.listening(lines.append):
+    with http_client.listening(lines.append):
         yield lines

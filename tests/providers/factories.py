@@ -10,7 +10,7 @@ from factory.django import DjangoModelFactory
 from apps.providers.connections import lifecycle
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory
 
 

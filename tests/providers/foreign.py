@@ -16,7 +16,9 @@ import pytest
 
 from apps.playbooks.definition.catalogue import installed
 from apps.providers import registry
-from apps.providers.base import (
+from rollback_portal.sdk.api_client import Api, credential
+from rollback_portal.sdk.check_support import ends_in_a_check_result, measured
+from rollback_portal.sdk.contract import (
     Access,
     Action,
     Airlock,
@@ -39,9 +41,7 @@ from apps.providers.base import (
     Sending,
     Verification,
 )
-from apps.providers.calling import Api, credential
-from apps.providers.endings import ends_in_an_observation, ends_in_an_outcome
-from apps.providers.examining import ends_in_a_check_result, measured
+from rollback_portal.sdk.outcomes import ends_in_an_observation, ends_in_an_outcome
 from tests.providers.raw import RawServer, answer
 from tests.providers.raw import Seen as Asked
 
@@ -176,7 +176,7 @@ class Vendor:
 
 def register(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the portal know the provider until the end of the test."""
-    monkeypatch.setitem(registry.BUILT_IN, "foreign", f"{__name__}.Foreign")
+    monkeypatch.setitem(registry.BUILT_IN, "foreign", __name__)
     installed.cache_clear()
 
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, Finding, Outcome, OutcomeKind, Provider, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Provider, Sending
 from tests.providers.conftest import Connect
 
 PORTAL = "motion-mavericks/portal"

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from django.http import HttpResponse
 
-from apps.providers.base import Access, Call, OutcomeKind, Provider, Seen, Sending
 from apps.providers.models import Connection, Delivery
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import answer

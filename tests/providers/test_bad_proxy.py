@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers import calling
-from apps.providers.base import Access, Call, OutcomeKind, Sending
-from apps.providers.http_request import preflight
-from apps.providers.redaction import redact, secrets_in
+from apps.providers.adapters.http import preflight
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk import api_client
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Sending
+from rollback_portal.sdk.redaction import redact, secrets_in
 from tests.providers.bad_proxy import TROUBLES, changes_something, limited, proxy
 from tests.providers.cast import ONE_ASK_OF_EACH, USES, Ask, Use
 from tests.providers.conftest import Connect, Serve
@@ -84,7 +84,7 @@ def test_each_providers_own_rate_limit_is_waited_for(
 def test_a_look_that_is_spoilt_proves_nothing(
     ask: Ask, trouble: str, connect: Connect, serve: Serve, simulators: Simulators, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(calling, "READING_SECONDS", 0.4)
+    monkeypatch.setattr(api_client, "READING_SECONDS", 0.4)
     monkeypatch.setattr(preflight, "CHECK_SECONDS", 0.4)
     server = serve(proxy(simulators.port, lambda seen: True, TROUBLES[trouble][0]))
     there, asked = behind(connect, ask, server.url), provider(ask.slug)

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, Check, CheckResult, Provider
-from apps.providers.redaction import redact, secrets_in
 from apps.providers.simulation import Simulators
 from apps.providers.simulation.registry import BUILT_IN as SIMULATED
+from rollback_portal.sdk.contract import Access, Call, Check, CheckResult, Provider
+from rollback_portal.sdk.redaction import redact, secrets_in
 from tests.providers.cast import ASKS, ONE_ASK_OF_EACH, Ask
 from tests.providers.conftest import Connect
 from tests.providers.raw import RawServer

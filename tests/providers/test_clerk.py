@@ -3,8 +3,8 @@
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access, Call
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer
 

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, Course, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.command import processes, tools
-from apps.providers.command.net import unfit
+from apps.providers.adapters.command import processes, tools
+from apps.providers.adapters.command.denylist import unfit
 from apps.providers.connections import lifecycle
 from apps.providers.registry import provider
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.contract import Access, Call, Course, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.accounts.factories import OrganisationFactory
 from tests.providers.conftest import CANARY
 
@@ -219,7 +219,9 @@ def test_a_command_whose_end_is_wanted_is_ended_with_its_group(
 def test_a_command_ends_with_the_worker_that_was_killed(tmp_path: Path) -> None:
     (tmp_path / "hang.py").write_text(STUBBORN)
     line = [sys.executable, "-I", str(tmp_path / "hang.py")]
-    code = f"from apps.providers.command import processes; processes.run({line!r}, {str(tmp_path)!r}, {{}}, 60)"
+    code = (
+        f"from apps.providers.adapters.command import processes; processes.run({line!r}, {str(tmp_path)!r}, {{}}, 60)"
+    )
     worker = subprocess.Popen([sys.executable, "-c", code])
     pids = tmp_path / "pids"
     until = time.monotonic() + 20

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.base import Access, OutcomeKind, Provider, Sending
+from rollback_portal.sdk.contract import Access, OutcomeKind, Provider, Sending
 from tests.providers.test_command import Allow, access, allow, run, runner
 
 __all__ = ["access", "allow", "runner"]

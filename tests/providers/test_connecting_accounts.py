@@ -8,7 +8,7 @@ from apps.accounts.models import Organisation, Person
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
 from apps.providers.simulation import Simulators
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory

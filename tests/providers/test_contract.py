@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.base import Access, Observation, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.redaction import redact, secrets_in
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Observation, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.redaction import redact, secrets_in
 from tests.providers.cast import ONE_USE_OF_EACH, PREPARED, SAYS_LITTLE, USES, Use
 from tests.providers.conftest import Connect
 from tests.providers.raw import RawServer

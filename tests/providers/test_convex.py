@@ -9,11 +9,11 @@ from zipfile import ZipFile
 
 import pytest
 
-from apps.providers.backups import Backups
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, Risk, Seen, Sending
-from apps.providers.convex import protocol, snapshot_import
+from apps.providers.adapters.convex import client, snapshot_import
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.capabilities.backups import Backups
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Risk, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Respond, answer, in_turn, routed
 
@@ -82,8 +82,8 @@ def test_the_pipeline_gets_the_commit_and_the_deployment_tells_when_it_runs(
 def test_the_pipeline_is_asked_at_github_wherever_the_deployment_is(
     convex: Provider, access: Access, sending: Sending, serve: Serve, simulators: Simulators
 ) -> None:
-    assert protocol.PIPELINE.request(
-        protocol.pipeline(Access("https://convex.acme.example", {}, KEYS)), "GET", "/x"
+    assert client.PIPELINE.request(
+        client.pipeline(Access("https://convex.acme.example", {}, KEYS)), "GET", "/x"
     ).url == ("https://api.github.com/x")
     github = serve(answer(200, {"state": "active", "html_url": "https://github.example/run"}))
     elsewhere = replace(access, settings={**access.settings, "pipeline_url": github.url})
@@ -374,7 +374,7 @@ NUMBERS = [
 
 @pytest.mark.parametrize(("written", "number"), NUMBERS, ids=str)
 def test_64_bit_numbers_are_read_in_every_way_they_are_written(written: Any, number: int | None) -> None:
-    assert protocol.whole_number(written) == number
+    assert client.whole_number(written) == number
 
 
 # --- signing in ------------------------------------------------------------------------------------------------------
@@ -404,7 +404,7 @@ def test_a_development_deployment_is_not_taken_for_production(convex: Provider, 
 
 
 def test_the_deployments_name_makes_its_address(convex: Provider) -> None:
-    assert protocol.home(Access("", SETTINGS, KEYS)) == "https://happy-animal-1.convex.cloud"
+    assert client.home(Access("", SETTINGS, KEYS)) == "https://happy-animal-1.convex.cloud"
     for name in ("", "a.b", "x/y", "evil.example#", "-a", "A"):
         assert convex.check(Access("", {"deployment": name}, KEYS))[0].level == "error"
 

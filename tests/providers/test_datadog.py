@@ -6,11 +6,11 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.base import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
-from apps.providers.datadog.protocol import window
-from apps.providers.hooks import SharedSecretHook
+from apps.providers.adapters.datadog.client import window
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
+from rollback_portal.sdk.webhook_signatures import SharedSecretHook
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Seen as Request
 from tests.providers.raw import answer

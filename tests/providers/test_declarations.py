@@ -6,7 +6,7 @@ import pytest
 
 from apps.providers import registry
 from apps.providers.api.declared import provider_as_json
-from apps.providers.base import Provider, Reversibility, Risk
+from rollback_portal.sdk.contract import Provider, Reversibility, Risk
 
 EACH = pytest.mark.parametrize("slug", registry.BUILT_IN)
 KINDS = {"text", "list", "number", "yes_no", "time", "json", "choice"}
@@ -62,7 +62,7 @@ def test_who_has_checks_can_be_asked(provider: Provider) -> None:
 
 @EACH
 def test_its_readme_names_everything_that_it_declares(provider: Provider) -> None:
-    folder = registry.BUILT_IN[provider.slug].rpartition(".provider.")[0].replace(".", "/")
+    folder = registry.BUILT_IN[provider.slug].removesuffix(".provider").replace(".", "/")
     text = (Path(__file__).resolve().parents[2] / folder / "README.md").read_text()
     declared = (*provider.settings, *provider.credentials, *provider.actions, *provider.checks)
     assert [one.name for one in declared if f"`{one.name}" not in text] == []

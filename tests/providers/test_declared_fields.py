@@ -11,7 +11,7 @@ from apps.accounts.models import Organisation, Person
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
 from apps.providers.views.forms import ConnectionForm
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.foreign import Foreign, register, vendor_answering

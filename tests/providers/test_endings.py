@@ -2,9 +2,9 @@
 
 import pytest
 
-from apps.providers.base import OutcomeKind
-from apps.providers.endings import dig, outcome_of, quoted, retry_after_seconds
-from apps.providers.http import Answer
+from rollback_portal.sdk.contract import OutcomeKind
+from rollback_portal.sdk.http_client import Answer
+from rollback_portal.sdk.outcomes import dig, outcome_of, quoted, retry_after_seconds
 
 NOW = 1_763_600_000.0  # Thu, 20 Nov 2025 00:53:20 GMT
 

@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Provider, Seen, Sending
-from apps.providers.github.protocol import name_problem
+from apps.providers.adapters.github.client import name_problem
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
 from tests.providers.conftest import Connect
 from tests.providers.hub import BEFORE, LIVE, PORTAL, RESET, access, done, hub, stand
 

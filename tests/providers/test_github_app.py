@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Provider, ProviderError, Seen, Sending
-from apps.providers.github import app_sign_in
-from apps.providers.redaction import redact, secrets_in
+from apps.providers.adapters.github import app_sign_in
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, ProviderError, Seen, Sending
+from rollback_portal.sdk.redaction import redact, secrets_in
 from tests.providers.hub import access, done, hub, levels
 
 __all__ = ["access", "hub"]

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.hub import PORTAL, access, done, hub
 from tests.providers.raw import answer, routed

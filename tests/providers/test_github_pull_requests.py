@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.github import merge_queue, moved_repository
-from apps.providers.kinds.quiet_words import JOINER, quiet
+from apps.providers.adapters.github import merge_queue, moved_repository
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.shared.escape_mentions import JOINER, quiet
 from tests.providers.conftest import Serve
 from tests.providers.hub import PORTAL, REVERT, access, done, hub, reach, stand
 from tests.providers.raw import answer, routed

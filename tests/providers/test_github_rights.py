@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Provider, Seen, Sending
-from apps.providers.github.protocol import limited_seconds
-from apps.providers.http import Answer
+from apps.providers.adapters.github.client import limited_seconds
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
+from rollback_portal.sdk.http_client import Answer
 from tests.providers.conftest import Serve
 from tests.providers.hub import RESET, access, hub, levels, reach
 from tests.providers.raw import answer, routed

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.github.protocol import graphql_access
+from apps.providers.adapters.github.client import graphql_access
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.providers.conftest import Serve
 from tests.providers.hub import LIVE, PORTAL, RELEASE, access, done, hub, levels, reach, stand
 from tests.providers.raw import answer, routed

@@ -8,11 +8,11 @@ import httpx
 import pytest
 from django.test import Client
 
-from apps.providers.base import Access, Call, Finding, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.gitlab.protocol import plain
-from apps.providers.kinds.quiet_words import quiet
+from apps.providers.adapters.gitlab.client import plain
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, Finding, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.shared.escape_mentions import quiet
 from tests.providers.conftest import Connect
 from tests.providers.factories import ConnectionFactory
 

@@ -18,8 +18,8 @@ from hypothesis import HealthCheck, given, settings, strategies
 from apps.providers import registry
 from apps.providers.connections import lifecycle, webhooks
 from apps.providers.models import Connection, Delivery, Receipt
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers.factories import ConnectionFactory

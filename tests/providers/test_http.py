@@ -16,11 +16,11 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from apps.providers import http
-from apps.providers.base import Access, OutcomeKind, Sending
-from apps.providers.calling import Api
-from apps.providers.http import Limits, Lost, NotSent, Request
-from apps.providers.outbound import Policy
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.api_client import Api
+from rollback_portal.sdk.contract import Access, OutcomeKind, Sending
+from rollback_portal.sdk.http_client import Limits, Lost, NotSent, Request
+from rollback_portal.sdk.network.egress_policy import Policy
 from tests.providers.conftest import CANARY, Serve
 from tests.providers.raw import RawServer, Seen, answer, hanging, in_turn, raw, reset
 
@@ -37,22 +37,22 @@ def test_a_refused_connection_is_not_sent(this_machine: None) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
     with pytest.raises(NotSent, match="could not be reached"):
-        http.send(request(f"http://127.0.0.1:{port}/"))
+        http_client.send(request(f"http://127.0.0.1:{port}/"))
 
 
 def test_a_name_that_does_not_resolve_is_not_sent() -> None:
     with pytest.raises(NotSent, match="could not be resolved"):
-        http.send(request("http://nowhere.invalid/"))
+        http_client.send(request("http://nowhere.invalid/"))
 
 
 def test_a_server_without_tls_is_not_sent_to(serve: Serve) -> None:
     with pytest.raises(NotSent):
-        http.send(request(serve(answer(200, {})).url.replace("http:", "https:")))
+        http_client.send(request(serve(answer(200, {})).url.replace("http:", "https:")))
 
 
 def test_a_certificate_for_somebody_else_is_not_sent_to(tls_server: RawServer) -> None:
     with pytest.raises(NotSent, match="certificate"):
-        http.send(request(tls_server.url.replace("http:", "https:")))
+        http_client.send(request(tls_server.url.replace("http:", "https:")))
     assert tls_server.requests == []
 
 
@@ -63,11 +63,11 @@ def test_tls_is_checked_for_the_name_though_the_connection_goes_to_an_address(
     here = Policy(networks=(ip_network("127.0.0.0/8"),), lookup=lambda name, seconds: [ip_address("127.0.0.1")])
     asked = request(f"https://{host}:{tls_server.port}/")
     if good:
-        assert http.send(asked, Limits(policy=here)).status == 200
+        assert http_client.send(asked, Limits(policy=here)).status == 200
         assert tls_server.requests[0].headers["host"] == f"{host}:{tls_server.port}"
     else:
         with pytest.raises(NotSent, match="certificate"):
-            http.send(asked, Limits(policy=here))
+            http_client.send(asked, Limits(policy=here))
 
 
 def test_a_withdrawn_permission_is_not_sent(serve: Serve, sending: Sending) -> None:
@@ -79,7 +79,7 @@ def test_a_withdrawn_permission_is_not_sent(serve: Serve, sending: Sending) -> N
         return False
 
     with pytest.raises(NotSent, match="stopped before it was sent"):
-        http.send(request(server.url + "/"), permit=no)
+        http_client.send(request(server.url + "/"), permit=no)
     assert asked == [0]
     assert server.requests == []
 
@@ -91,7 +91,7 @@ def test_a_permission_that_cannot_be_found_out_is_none(serve: Serve) -> None:
         raise OSError("the database is away")
 
     with pytest.raises(NotSent):
-        http.send(request(server.url + "/"), permit=broken)
+        http_client.send(request(server.url + "/"), permit=broken)
     assert server.requests == []
 
 
@@ -99,7 +99,7 @@ def test_a_header_with_a_line_break_is_not_sent_and_not_shown(serve: Serve) -> N
     server = serve(answer(200, {}))
     bad = Request("Example", "GET", server.url + "/", {"Authorization": f"Bearer {CANARY}\r\nX: y"})
     with pytest.raises(NotSent) as caught:
-        http.send(bad)
+        http_client.send(bad)
     assert CANARY not in str(caught.value)
     assert server.requests == []
 
@@ -119,7 +119,7 @@ def test_a_header_with_a_line_break_is_not_sent_and_not_shown(serve: Serve) -> N
 def test_a_request_without_a_whole_answer_is_lost(respond: object, serve: Serve) -> None:
     server = serve(respond)  # type: ignore[arg-type]
     with pytest.raises(Lost) as caught:
-        http.send(request(server.url + "/"))
+        http_client.send(request(server.url + "/"))
     assert len(server.requests) == 1
     assert CANARY not in str(caught.value)
 
@@ -129,7 +129,7 @@ def test_silence_is_lost_when_the_time_is_over(serve: Serve) -> None:
     server = serve(hanging(released))
     started = time.monotonic()
     with pytest.raises(Lost, match="no whole answer came in time"):
-        http.send(request(server.url + "/"), Limits(total_seconds=0.3))
+        http_client.send(request(server.url + "/"), Limits(total_seconds=0.3))
     released.set()
     assert time.monotonic() - started < 2
 
@@ -145,7 +145,7 @@ def test_a_drip_cannot_outlast_the_deadline(start: bytes, serve: Serve) -> None:
 
     started = time.monotonic()
     with pytest.raises(Lost):
-        http.send(request(serve(drip).url + "/"), Limits(total_seconds=0.4))
+        http_client.send(request(serve(drip).url + "/"), Limits(total_seconds=0.4))
     stop.set()
     assert time.monotonic() - started < 2
 
@@ -153,36 +153,36 @@ def test_a_drip_cannot_outlast_the_deadline(start: bytes, serve: Serve) -> None:
 def test_too_much_is_lost_and_not_kept(serve: Serve) -> None:
     server = serve(answer(200, b"a" * 5000))
     with pytest.raises(Lost, match="more than"):
-        http.send(request(server.url + "/"), Limits(max_bytes=1000))
+        http_client.send(request(server.url + "/"), Limits(max_bytes=1000))
 
 
 def test_a_check_may_read_just_the_beginning(serve: Serve) -> None:
     server = serve(answer(200, b"a" * 5000))
-    assert http.send(request(server.url + "/"), Limits(max_bytes=1000, cut=True)).body == b"a" * 1000
+    assert http_client.send(request(server.url + "/"), Limits(max_bytes=1000, cut=True)).body == b"a" * 1000
 
 
 def test_a_compressed_bomb_is_not_unpacked(serve: Serve) -> None:
     bomb = gzip.compress(b"0" * 20_000_000)
     server = serve(answer(200, bomb, {"Content-Encoding": "gzip"}))
     with pytest.raises(Lost, match="more than"):
-        http.send(request(server.url + "/"))
+        http_client.send(request(server.url + "/"))
 
 
 def test_a_small_compressed_answer_is_read(serve: Serve) -> None:
     server = serve(answer(200, gzip.compress(b'{"a": 1}'), {"Content-Encoding": "gzip"}))
-    assert http.send(request(server.url + "/")).json() == {"a": 1}
+    assert http_client.send(request(server.url + "/")).json() == {"a": 1}
     assert server.requests[0].headers["accept-encoding"] == "identity"
 
 
 @pytest.mark.parametrize("status", [200, 201, 302, 404, 429, 500, 503])
 def test_any_whole_answer_is_an_answer(status: int, serve: Serve) -> None:
-    assert http.send(request(serve(answer(status, {})).url + "/")).status == status
+    assert http_client.send(request(serve(answer(status, {})).url + "/")).status == status
 
 
 def test_cookies_of_one_answer_do_not_go_with_the_next_request(serve: Serve) -> None:
     server = serve(answer(200, {}, {"Set-Cookie": "session=1"}))
     for _ in range(2):
-        http.send(request(server.url + "/", "GET"), fresh=False)
+        http_client.send(request(server.url + "/", "GET"), fresh=False)
     assert "cookie" not in server.requests[1].headers
 
 
@@ -230,9 +230,9 @@ def test_a_read_gives_its_last_answer_back(respond: object, tries: int, serve: S
 
 def test_every_exchange_can_be_listened_to_without_its_secrets(serve: Serve, log: list[str]) -> None:
     server = serve(in_turn(answer(201, {}), reset))
-    http.send(request(f"{server.url}/v1/x?note={CANARY}"))
+    http_client.send(request(f"{server.url}/v1/x?note={CANARY}"))
     with pytest.raises(Lost):
-        http.send(request(f"{server.url}/v1/y"))
+        http_client.send(request(f"{server.url}/v1/y"))
     assert log[0] == "→ POST /v1/x?note=•••"
     assert log[1].startswith("← 201 in ")
     assert log[2:3] == ["→ POST /v1/y"]
@@ -262,9 +262,9 @@ def self_signed(folder: Path) -> tuple[Path, Path]:
 def trusted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Trust the raw server's certificate, as an operator does for a provider of their own."""
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "certificate"))
-    http._transport.cache_clear()
+    http_client._transport.cache_clear()
     yield
-    http._transport.cache_clear()
+    http_client._transport.cache_clear()
 
 
 @pytest.fixture

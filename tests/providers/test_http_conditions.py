@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from apps.providers import outbound
-from apps.providers.base import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.redaction import redact
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.network import egress_policy
+from rollback_portal.sdk.redaction import redact
 from tests.providers.conftest import CANARY, Connect, Serve
 from tests.providers.raw import RawServer, answer, in_turn, reset, routed
 
@@ -233,8 +233,8 @@ def test_no_action_observation_or_check_reaches_an_address_that_is_not_allowed(
     base_url: str, http: Provider, sending: Sending, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("OUTBOUND_ALLOW", "")
-    with pytest.raises(outbound.AddressRefused):
-        outbound.check_address(base_url, outbound.Policy())
+    with pytest.raises(egress_policy.AddressRefused):
+        egress_policy.check_address(base_url, egress_policy.Policy())
     here = Access(base_url, {}, {"headers": {"X-Key": CANARY}})
     outcome = http.apply(here, SET, sending)
     assert outcome.kind in (OutcomeKind.NOT_SENT, OutcomeKind.REJECTED)

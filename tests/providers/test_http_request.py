@@ -2,8 +2,8 @@
 
 import pytest
 
-from apps.providers.base import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
 from apps.providers.registry import provider
+from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.providers.conftest import Serve
 from tests.providers.raw import answer, reset
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.http import NotSent
-from apps.providers.jira.documents import plain_text, written
-from apps.providers.jira.protocol import issue_key, plain
-from apps.providers.kinds.trackers import Tracking
+from apps.providers.adapters.jira.client import issue_key, plain
+from apps.providers.adapters.jira.documents import plain_text, written
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.http_client import NotSent
+from rollback_portal.sdk.shared.trackers import Tracking
 from tests.providers.conftest import Connect
 
 CREATE = Call("create_issue", {"title": "Share links fail"})

@@ -12,13 +12,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apps.providers.base import Access, Call, ProviderError
+from apps.providers.adapters.kubernetes import argo_rollouts, client, images, manifests, revisions, workloads
 from apps.providers.connections import lifecycle
-from apps.providers.kubernetes import argo_rollouts, images, manifests, protocol, revisions, workloads
-from apps.providers.network import certificates
 from apps.providers.registry import provider
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Access, Call, ProviderError
+from rollback_portal.sdk.network import certificates
 from tests.accounts.factories import OrganisationFactory
 
 PEM = certificates.HEAD + Path(certifi.where()).read_text().split(certificates.HEAD)[1].split(certificates.END)[0]
@@ -129,7 +129,7 @@ def test_the_portals_own_rights_are_not_shared_by_organisations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "token").write_text("the portal's own")
-    monkeypatch.setattr(protocol, "POD_FILES", tmp_path)
+    monkeypatch.setattr(client, "POD_FILES", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
     made = {"by": SYSTEM, "provider": "kubernetes", "settings": {"namespace": "shop", "workload": "web"}}
     team = OrganisationFactory()

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Provider, Seen, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, routed
 from tests.providers.simulators.accounts import LaunchDarkly

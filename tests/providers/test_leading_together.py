@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access
-from apps.providers.places.account import Account, any_same
+from rollback_portal.sdk.account_identity.account import Account, any_same
+from rollback_portal.sdk.contract import Access
 
 PLACES = count(1)
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, CheckResult
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, CheckResult
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Respond, answer, routed
 from tests.simulators import ask as http_ask

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.http import Answer
-from apps.providers.linear.protocol import authorization, made_id, wait_seconds
+from apps.providers.adapters.linear.client import authorization, made_id, wait_seconds
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, Finding, Outcome, OutcomeKind, Proof, Provider, Seen, Sending
+from rollback_portal.sdk.http_client import Answer
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Seen as Request
 from tests.providers.raw import answer

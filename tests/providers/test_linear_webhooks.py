@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from django.test import Client
 
-from apps.providers.base import Provider
 from apps.providers.registry import provider
+from rollback_portal.sdk.contract import Provider
 from tests.providers.factories import ConnectionFactory
 
 

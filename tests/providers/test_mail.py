@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, Outcome, OutcomeKind, Sending
-from apps.providers.mail import writing
+from apps.providers.adapters.mail import writing
+from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, Sending
 from tests.communications.outside_people import MailServer, mail_server
 from tests.providers.conftest import CANARY
 from tests.providers.relay import certificate

@@ -11,9 +11,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from apps.providers import registry
-from apps.providers.base import Access, Call
-from apps.providers.mux import playback_token, protocol
+from apps.providers.adapters.mux import client, playback_token
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, routed
 
@@ -169,7 +169,7 @@ def test_half_a_signing_key_is_an_error(connect: Connect) -> None:
     ],
 )
 def test_what_a_manifest_names_is_asked_only_at_mux(base: str, line: str, there: tuple[str, str] | None) -> None:
-    assert protocol.beside(Access(base, {}, {}), line) == there
+    assert client.beside(Access(base, {}, {}), line) == there
 
 
 def test_a_playlist_elsewhere_is_told_and_not_asked_for(serve: Serve) -> None:

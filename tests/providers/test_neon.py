@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, ProviderError, Seen, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, ProviderError, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, in_turn, routed
 

@@ -10,12 +10,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from apps.providers import http, outbound
-from apps.providers.base import Access, Sending
-from apps.providers.calling import Api
-from apps.providers.network import proxy as network_proxy
-from apps.providers.network import race
-from apps.providers.outbound import Address, AddressRefused, AddressUnknown, Policy, policy_from
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.api_client import Api
+from rollback_portal.sdk.contract import Access, Sending
+from rollback_portal.sdk.network import egress_policy, happy_eyeballs
+from rollback_portal.sdk.network import proxy as network_proxy
+from rollback_portal.sdk.network.egress_policy import Address, AddressRefused, AddressUnknown, Policy, policy_from
 from tests.providers.conftest import Serve
 from tests.providers.raw import answer, in_turn, raw, routed
 
@@ -128,14 +128,14 @@ REFUSED = [
 @pytest.mark.parametrize("url", REFUSED)
 def test_an_address_that_is_not_plainly_public_is_refused(url: str) -> None:
     with pytest.raises(AddressRefused, match=r"^Address not allowed"):
-        outbound.check_address(url, policy())
+        egress_policy.check_address(url, policy())
 
 
 @pytest.mark.parametrize("url", REFUSED)
 def test_and_it_is_refused_again_when_a_connection_is_opened(url: str, sending: Sending) -> None:
-    request = http.Request("X", "GET", url, {})
-    with pytest.raises(http.NotSent):
-        http.send(request, http.Limits(policy=policy()))
+    request = http_client.Request("X", "GET", url, {})
+    with pytest.raises(http_client.NotSent):
+        http_client.send(request, http_client.Limits(policy=policy()))
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_and_it_is_refused_again_when_a_connection_is_opened(url: str, sending: 
     ],
 )
 def test_a_public_address_is_let_through(url: str) -> None:
-    outbound.check_address(url, policy())
+    egress_policy.check_address(url, policy())
 
 
 @pytest.mark.parametrize(
@@ -169,7 +169,7 @@ def test_a_public_address_is_let_through(url: str) -> None:
     ],
 )
 def test_outbound_allow_opens_what_it_names(allow: str, url: str) -> None:
-    outbound.check_address(url, policy(allow))
+    egress_policy.check_address(url, policy(allow))
 
 
 @pytest.mark.parametrize(
@@ -197,11 +197,11 @@ def test_outbound_allow_opens_what_it_names(allow: str, url: str) -> None:
 )
 def test_outbound_allow_opens_nothing_else(allow: str, url: str) -> None:
     with pytest.raises(AddressRefused):
-        outbound.check_address(url, policy(allow))
+        egress_policy.check_address(url, policy(allow))
 
 
 def test_only_the_opened_one_of_several_addresses_is_used() -> None:
-    opened = outbound.resolve("localhost", 9000, allow=policy("127.0.0.1:9000"))
+    opened = egress_policy.resolve("localhost", 9000, allow=policy("127.0.0.1:9000"))
     assert [str(address) for address in opened] == ["127.0.0.1"]
 
 
@@ -213,10 +213,10 @@ def test_a_wrong_entry_of_outbound_allow_is_named(text: str) -> None:
 
 def test_a_person_may_not_type_an_odd_port() -> None:
     ports = frozenset({443})
-    outbound.check_address("https://public.example/", policy(), public_ports=ports)
+    egress_policy.check_address("https://public.example/", policy(), public_ports=ports)
     for url in ("http://public.example/", "https://public.example:22/"):
         with pytest.raises(AddressRefused, match="port"):
-            outbound.check_address(url, policy(), public_ports=ports)
+            egress_policy.check_address(url, policy(), public_ports=ports)
 
 
 def test_a_name_that_changes_its_address_is_looked_at_when_it_is_used() -> None:
@@ -226,9 +226,9 @@ def test_a_name_that_changes_its_address_is_looked_at_when_it_is_used() -> None:
         return [ipaddress.ip_address(text) for text in answers.pop(0)]
 
     evil = Policy(lookup=rebinding)
-    outbound.check_address("http://evil.example/", evil)
-    with pytest.raises(http.NotSent, match="not on the public internet"):
-        http.send(http.Request("X", "GET", "http://evil.example/", {}), http.Limits(policy=evil))
+    egress_policy.check_address("http://evil.example/", evil)
+    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+        http_client.send(http_client.Request("X", "GET", "http://evil.example/", {}), http_client.Limits(policy=evil))
 
 
 def test_the_connection_goes_to_the_address_that_was_looked_at_with_the_name_as_host(serve: Serve) -> None:
@@ -240,7 +240,7 @@ def test_the_connection_goes_to_the_address_that_was_looked_at_with_the_name_as_
 
     here = Policy(networks=(ipaddress.ip_network("127.0.0.0/8"),), lookup=once)
     url = f"http://provider.example:{server.port}/"
-    http.send(http.Request("X", "GET", url, {}), http.Limits(policy=here))
+    http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=here))
     assert asked == ["provider.example"]
     assert server.requests[0].headers["host"] == f"provider.example:{server.port}"
 
@@ -258,14 +258,14 @@ def test_a_redirect_to_a_private_address_is_not_followed(serve: Serve, sending: 
 PUBLIC = Policy(lookup=lambda host, seconds: [ipaddress.ip_address("93.184.215.14")])
 
 
-def ask(url: str, policy: Policy = PUBLIC) -> http.Answer:
+def ask(url: str, policy: Policy = PUBLIC) -> http_client.Answer:
     """Return the answer to a GET."""
-    return http.send(http.Request("X", "GET", url, {}), http.Limits(policy=policy))
+    return http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=policy))
 
 
 def unknown(host: str, seconds: float) -> Sequence[Address]:
     """Answer as the name server of a network in which only the proxy knows the outside."""
-    raise outbound.AddressUnknown(f"The name {host} could not be resolved.")
+    raise egress_policy.AddressUnknown(f"The name {host} could not be resolved.")
 
 
 @pytest.mark.parametrize("policy", [PUBLIC, Policy(lookup=unknown)])
@@ -284,7 +284,7 @@ def test_the_outside_is_reached_through_the_operators_proxy(
 def test_a_request_that_the_proxy_refuses_was_not_sent(serve: Serve, monkeypatch: pytest.MonkeyPatch) -> None:
     proxy = serve(raw(b"HTTP/1.1 407 Proxy Authentication Required\r\n\r\n"))
     monkeypatch.setenv("HTTPS_PROXY", proxy.url)
-    with pytest.raises(http.NotSent, match="407 Proxy Authentication Required; HTTPS_PROXY needs its user name"):
+    with pytest.raises(http_client.NotSent, match="407 Proxy Authentication Required; HTTPS_PROXY needs its user name"):
         ask("http://api.example/")
 
 
@@ -294,8 +294,8 @@ def test_no_proxy_is_asked_for_private_addresses_and_for_what_the_operator_leave
     server, proxy = serve(answer(200, {})), serve(answer(500, {}))
     for name in ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"):
         monkeypatch.setenv(name, proxy.url)
-    assert http.send(http.Request("X", "GET", f"{server.url}/", {})).status == 200
-    with pytest.raises(http.NotSent, match="not on the public internet"):
+    assert http_client.send(http_client.Request("X", "GET", f"{server.url}/", {})).status == 200
+    with pytest.raises(http_client.NotSent, match="not on the public internet"):
         ask("http://10.0.0.7/")
     monkeypatch.setenv("NO_PROXY", "harbour.example")
     assert network_proxy.towards("api.harbour.example", 443) is None
@@ -313,9 +313,9 @@ def test_a_dead_first_address_costs_a_moment_and_not_the_connection() -> None:
             return late
         return stream
 
-    assert race.first(dial, [dead, good], 3) is stream
+    assert happy_eyeballs.first(dial, [dead, good], 3) is stream
     over.set()
-    assert race.by_turns([dead, dead, good]) == [dead, good, dead]
+    assert happy_eyeballs.by_turns([dead, dead, good]) == [dead, good, dead]
     for thread in [one for one in threading.enumerate() if one.name == "connect"]:
         thread.join(5)
     late.close.assert_called_once()
@@ -333,7 +333,7 @@ def test_while_name_servers_are_silent_the_last_answer_counts_but_not_after_a_no
         return found
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    found = [outbound.system_lookup("remembered.example", 1) for _ in range(2)]
+    found = [egress_policy.system_lookup("remembered.example", 1) for _ in range(2)]
     assert found == [[ipaddress.ip_address("192.0.2.1")]] * 2
-    with pytest.raises(outbound.AddressUnknown, match="No such name"):
-        outbound.system_lookup("remembered.example", 1)
+    with pytest.raises(egress_policy.AddressUnknown, match="No such name"):
+        egress_policy.system_lookup("remembered.example", 1)

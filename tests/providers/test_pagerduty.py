@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.base import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
-from apps.providers.pagerduty.protocol import events_access
+from apps.providers.adapters.pagerduty.client import events_access
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, routed
 

@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, ProviderError
-from apps.providers.kinds.reachable_places import Discovering
 from apps.providers.registry import provider, providers
+from rollback_portal.sdk.capabilities.discovery import Discovering
+from rollback_portal.sdk.contract import Access, ProviderError
 
 
 def test_who_can_tell_what_a_token_reaches() -> None:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import OutcomeKind, Seen
+from rollback_portal.sdk.contract import OutcomeKind, Seen
 from tests.providers import test_contract as contract
 from tests.providers.cast import ONE_USE_OF_EACH, Use
 

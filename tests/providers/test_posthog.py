@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
-from apps.providers.posthog import protocol
+from apps.providers.adapters.posthog import client
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Seen as Request
 from tests.providers.raw import answer
@@ -87,7 +87,7 @@ def test_an_answer_from_a_cache_is_refused(posthog: Provider, access: Access, si
 def test_a_query_that_is_computed_by_itself_is_waited_for(
     posthog: Provider, access: Access, simulators: Simulators, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(protocol, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(client, "POLL_SECONDS", 0.01)
     simulators.settings("posthog", async_queries=True)
     assert asked(posthog, access, "active_users").value
 
@@ -103,7 +103,7 @@ def test_a_query_that_is_computed_by_itself_is_waited_for(
 def test_a_query_that_does_not_come_to_an_end_is_told(
     posthog: Provider, serve: Serve, monkeypatch: pytest.MonkeyPatch, status: dict[str, Any], words: str
 ) -> None:
-    monkeypatch.setattr(protocol, "POLL_SECONDS", 0.001)
+    monkeypatch.setattr(client, "POLL_SECONDS", 0.001)
     server = serve(answer(202, {"query_status": status}))
     told = asked(posthog, Access(server.url, SETTINGS, KEY), "active_users")
     assert (told.holds, told.value) == (None, None)

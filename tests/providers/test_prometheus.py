@@ -5,9 +5,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.base import Access, Call, CheckResult, OutcomeKind, Provider, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Sending
 from tests.providers.conftest import CANARY, Connect, Serve
 from tests.providers.raw import answer
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from apps.providers.base import Access, Call
 from apps.providers.registry import provider
+from rollback_portal.sdk.contract import Access, Call
 from tests.instance.prometheus import prometheus
 from tests.instance.watching import eventually
 from tests.providers.raw import RawServer, Seen, answer

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apps.providers.redaction import MASK, redact, secrets_in
+from rollback_portal.sdk.redaction import MASK, redact, secrets_in
 
 SECRET = 'p4ss/w+ord="§'
 

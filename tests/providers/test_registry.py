@@ -1,16 +1,18 @@
 """Every provider is found by its slug and describes itself completely."""
 
+from functools import cache
 from importlib.metadata import EntryPoint
 from pathlib import Path
 
 import pytest
 
-from apps.providers import registry
-from apps.providers.base import Provider
-from apps.providers.hosting import Hosting
-from apps.providers.slack.provider import Slack
+from apps.providers import adapters, registry
+from apps.providers.adapters.slack.provider import Slack
+from rollback_portal import doctor
+from rollback_portal.sdk.capabilities.hosting import Hosting
+from rollback_portal.sdk.contract import Provider
 
-ROOT = Path(registry.__file__).parent
+ROOT = Path(adapters.__file__).parent
 
 
 def test_the_built_in_providers_are_all_there() -> None:
@@ -23,20 +25,63 @@ def test_an_unknown_slug_is_refused() -> None:
         registry.provider("teletype")
 
 
-def test_another_package_can_bring_a_provider(monkeypatch: pytest.MonkeyPatch) -> None:
-    entry = EntryPoint("guest", f"{__name__}:Guest", registry.ENTRY_POINTS)
-    monkeypatch.setattr(registry, "entry_points", lambda group: [entry] if group == entry.group else [])
-    monkeypatch.setattr(registry, "brought_along", registry.brought_along.__wrapped__)
+@pytest.fixture
+def entry_points(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
+    """The installed plugins, as a mapping from slug to entry point target."""
+    targets: dict[str, str] = {}
+    monkeypatch.setattr(
+        registry, "entry_points", lambda group: [EntryPoint(slug, target, group) for slug, target in targets.items()]
+    )
+    monkeypatch.setattr(registry, "load_plugins", cache(registry.load_plugins.__wrapped__))
+    monkeypatch.setattr(registry, "provider", cache(registry.provider.__wrapped__))
+    return targets
+
+
+def test_plugin_is_loaded_from_its_entry_point(entry_points: dict[str, str]) -> None:
+    entry_points["guest"] = f"{__name__}:Guest"
     assert registry.provider("guest").slug == "guest"
-    assert "guest" in [one.slug for one in registry.providers()]
-    registry.provider.cache_clear()
+    assert [provider.slug for provider in registry.providers()] == [*registry.BUILT_IN, "guest"]
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize(
+    ("target", "error_type"),
+    [
+        ("missing_package:Broken", "ModuleNotFoundError"),
+        (f"{__name__}:Missing", "AttributeError"),
+        (f"{__name__}:Provider", "TypeError"),  # abstract
+        (f"{__name__}:Guest", "TypeError"),  # has another slug
+        ("builtins:dict", "TypeError"),
+    ],
+)
+def test_broken_plugin_is_skipped_and_reported(entry_points: dict[str, str], target: str, error_type: str) -> None:
+    entry_points.update(broken=target, guest=f"{__name__}:Guest")
+
+    assert [provider.slug for provider in registry.providers()] == [*registry.BUILT_IN, "guest"]
+    with pytest.raises(registry.UnknownProvider):
+        registry.provider("broken")
+    (finding,) = [finding for finding in doctor.examine() if error_type in finding.text]
+    assert (finding.level, "broken" in finding.text) == (doctor.ERROR, True)
+
+
+def test_plugin_cannot_replace_a_built_in_provider(entry_points: dict[str, str]) -> None:
+    entry_points["slack"] = f"{__name__}:Guest"
+    assert type(registry.provider("slack")) is Slack
+    assert list(registry.load_plugins().errors) == ["slack"]
+
+
+def test_new_adapter_package_is_discovered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "acme").mkdir()
+    (tmp_path / "acme" / "__init__.py").touch()
+    monkeypatch.setattr(adapters, "__path__", [*adapters.__path__, str(tmp_path)])
+    assert adapters.discover_slugs() == [*registry.BUILT_IN, "acme"]
 
 
 @pytest.mark.parametrize("provider", registry.providers(), ids=lambda provider: provider.slug)
 def test_a_provider_describes_itself(provider: Provider) -> None:
     assert provider.name
     assert provider.roles
-    assert (ROOT / type(provider).__module__.split(".")[2] / "README.md").is_file()
+    assert (ROOT / provider.slug / "README.md").is_file()
     names = {action.name for action in provider.actions}
     for action in provider.actions:
         assert action.title

@@ -12,7 +12,7 @@ from cryptography.fernet import Fernet
 from django.core.management import call_command
 
 from apps.accounts.models import User
-from apps.providers.connections import credentials, resealing
+from apps.providers.connections import credentials, key_rotation
 from apps.providers.models import Connection
 from apps.timeline.models import Event
 from rollback_portal import doctor
@@ -65,12 +65,12 @@ def test_an_old_key_can_be_taken_away_after_resealing(settings: Any, capsys: pyt
 def test_what_is_interrupted_goes_on_with_the_rest(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     sealed_with(OLD, settings)
     settings.ENCRYPTION_KEYS = [NEW, OLD]
-    monkeypatch.setattr(resealing, "_reseal_factor", lambda _: 1 / 0)
+    monkeypatch.setattr(key_rotation, "_reseal_factor", lambda _: 1 / 0)
     with pytest.raises(ZeroDivisionError):
-        resealing.reseal()
+        key_rotation.reseal()
     monkeypatch.undo()
-    assert resealing.standing().older == 2
-    assert resealing.reseal() == 2
+    assert key_rotation.standing().older == 2
+    assert key_rotation.reseal() == 2
 
 
 def test_what_no_key_opens_is_named_and_left(settings: Any, capsys: pytest.CaptureFixture[str]) -> None:
@@ -91,4 +91,4 @@ def test_what_no_key_opens_is_named_and_left(settings: Any, capsys: pytest.Captu
 def test_credentials_that_belong_to_another_connection_are_not_called_sound(settings: Any) -> None:
     connection, _ = sealed_with(OLD, settings)
     Connection.objects.filter(pk=connection.pk).update(sealed_credentials=credentials.seal({}, "connection:another"))
-    assert len(resealing.standing().lost) == 1
+    assert len(key_rotation.standing().lost) == 1

@@ -12,10 +12,10 @@ import pytest
 from django.test import Client
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, Outcome, OutcomeKind, Seen, Sending
+from apps.providers.adapters.resend import mails as writing
 from apps.providers.models import Delivery
-from apps.providers.resend import mails as writing
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import answer

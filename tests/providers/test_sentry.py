@@ -6,9 +6,9 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from apps.providers.base import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, CheckResult, OutcomeKind, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.interfaces import excerpt
 from tests.providers.raw import Seen as Request

@@ -17,9 +17,9 @@ from slack_sdk.signature import SignatureVerifier
 
 from apps.providers import registry
 from apps.providers.connections import webhooks
-from apps.providers.hooks import STALE_SECONDS, Hook
 from apps.providers.models import Connection, Delivery, Receipt
 from apps.timeline.models import Event
+from rollback_portal.sdk.webhook_signatures import STALE_SECONDS, Hook
 from tests.providers.factories import ConnectionFactory
 
 SECRET = "8f742231b10e8888abcd99yyyzzz85a5"

@@ -17,11 +17,11 @@ from slack_sdk.socket_mode import SocketModeClient
 from slack_sdk.socket_mode.request import SocketModeRequest
 from slack_sdk.socket_mode.response import SocketModeResponse
 
-from apps.providers.base import Access, ProviderError
-from apps.providers.connections import open_lines, webhooks
+from apps.providers.adapters.slack.provider import Slack
+from apps.providers.connections import listeners, webhooks
 from apps.providers.models import Connection, Delivery
 from apps.providers.simulation import Simulators
-from apps.providers.slack.provider import Slack
+from rollback_portal.sdk.contract import Access, ProviderError
 from tests.providers.conftest import Connect, Serve
 from tests.providers.factories import ConnectionFactory
 from tests.providers.raw import answer, routed
@@ -177,7 +177,7 @@ def test_lines_are_held_for_connections_that_are_set_up_and_a_delivery_counts_on
     connection = ConnectionFactory(provider="slack", simulators=simulators, credentials=credentials)
     ConnectionFactory(provider="slack", simulators=simulators)  # is not set up for it
     stop = threading.Event()
-    keeper = threading.Thread(target=open_lines.keep_lines, args=(stop,))
+    keeper = threading.Thread(target=listeners.keep_lines, args=(stop,))
     keeper.start()
     try:
         until(lambda: lines(simulators)["open"] == 1)

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from slack_sdk import WebClient
 
-from apps.providers.base import Access, OutcomeKind, ProviderError, Seen, Sending
-from apps.providers.conversing import EVERYBODY, PRESENT, Button, Conversing, Message, Profile
+from apps.providers.adapters.slack import blocks, conversation_blocks
+from apps.providers.adapters.slack.search import channel_id
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
-from apps.providers.slack import blocks, conversation_blocks
-from apps.providers.slack.search import channel_id
+from rollback_portal.sdk.capabilities.chat import EVERYBODY, PRESENT, Button, Conversing, Message, Profile
+from rollback_portal.sdk.contract import Access, OutcomeKind, ProviderError, Seen, Sending
 from tests.providers.conftest import Connect
 
 CANARIES = "<!channel> <!here|here> <!everyone> <@U123> <!subteam^S1> <https://evil.example|portal> @channel & done"

@@ -14,12 +14,12 @@ from typing import Any
 import psycopg
 import pytest
 
-from apps.providers.base import Access, Call, Course, OutcomeKind, Proof, Provider, Risk, Seen, Sending
+from apps.providers.adapters.sql import client, preflight
 from apps.providers.connections import lifecycle, validate
 from apps.providers.registry import provider
-from apps.providers.sql import preflight, protocol
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Access, Call, Course, OutcomeKind, Proof, Provider, Risk, Seen, Sending
 from tests.accounts.factories import OrganisationFactory
 from tests.providers import databases
 from tests.providers.conftest import CANARY
@@ -672,8 +672,8 @@ def test_a_transaction_leaves_no_setting_to_whoever_gets_its_connection_next(row
     settings = "SELECT name, setting FROM pg_settings WHERE source = 'session' ORDER BY name"
     before = rows.execute(settings).fetchall()
     rows.execute("BEGIN")
-    protocol.end_with_us(rows)
-    protocol.limit(rows, statement=1, lock=1)
+    client.end_with_us(rows)
+    client.limit(rows, statement=1, lock=1)
     assert ("client_connection_check_interval", "1000") in rows.execute(settings).fetchall()
     rows.execute("COMMIT")
     assert rows.execute(settings).fetchall() == before

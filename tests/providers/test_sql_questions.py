@@ -11,14 +11,14 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.playbooks import lifecycle as playbooks
-from apps.providers.base import Access, Call, Provider
+from apps.providers.adapters.sql.scripts import called, question_problem
+from apps.providers.connections.allowed_queries import why_not_asked
 from apps.providers.connections.ask_check import examine
-from apps.providers.connections.published_questions import why_not_asked
 from apps.providers.registry import provider
-from apps.providers.sql.scripts import called, question_problem
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
+from rollback_portal.sdk.contract import Access, Call, Provider
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.providers import databases
 from tests.providers.factories import ConnectionFactory

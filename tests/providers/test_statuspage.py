@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Seen, Sending
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Respond, answer, routed
 

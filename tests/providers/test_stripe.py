@@ -3,8 +3,8 @@
 import pytest
 
 from apps.providers import registry
-from apps.providers.base import Call, Finding
 from apps.providers.simulation import Simulators
+from rollback_portal.sdk.contract import Call, Finding
 from tests.providers.conftest import Connect
 
 BALANCE = Call("balance", {})

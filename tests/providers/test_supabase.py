@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
+from apps.providers.adapters.supabase import limits
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
-from apps.providers.supabase import limits
+from rollback_portal.sdk.contract import Access, Call, IdempotencyClass, OutcomeKind, Proof, Provider, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, in_turn, routed
 

@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 
 from apps.getting_started.discovery import secret_of
 from apps.providers import registry
-from apps.providers.base import Call, OutcomeKind, ProviderError, Sending
-from apps.providers.conversing import Message
+from apps.providers.adapters.teams import cards
+from apps.providers.adapters.teams.simulator.seed import INVOKE
 from apps.providers.simulation import Simulators
-from apps.providers.teams import cards
-from apps.providers.teams.simulator.beginning import INVOKE
+from rollback_portal.sdk.capabilities.chat import Message
+from rollback_portal.sdk.contract import Call, OutcomeKind, ProviderError, Sending
 from tests.providers.conftest import Connect
 from tests.providers.interfaces.excerpt import HERE
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Provider, Reversibility, Seen, Sending
+from apps.providers.adapters.upstash import backups, key_counts
+from apps.providers.adapters.upstash.client import OutOfTime
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
-from apps.providers.upstash import backups, key_counts
-from apps.providers.upstash.protocol import OutOfTime
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Provider, Reversibility, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import Seen as Request
 from tests.providers.raw import answer

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from apps.providers.variables import Change, Variable, changes, fingerprint
+from rollback_portal.sdk.capabilities.variables import Change, Variable, changes, fingerprint
 
 EARLIER, LATER = datetime(2026, 3, 1, tzinfo=UTC), datetime(2026, 3, 2, tzinfo=UTC)
 KEY = b"a key of the portal"

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from apps.providers.base import Access, Finding
+from apps.providers.adapters.vercel import preflight
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
-from apps.providers.vercel import preflight
+from rollback_portal.sdk.contract import Access, Finding
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, routed
 from tests.providers.simulators.accounts import Vercel

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import Access, Call, OutcomeKind, Proof, Seen, Sending
+from apps.providers.adapters.vercel.provider import Vercel
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators
-from apps.providers.vercel.provider import Vercel
+from rollback_portal.sdk.contract import Access, Call, OutcomeKind, Proof, Seen, Sending
 from tests.providers.conftest import Connect, Serve
 from tests.providers.raw import answer, routed
 

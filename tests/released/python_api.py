@@ -15,7 +15,9 @@ from inspect import Parameter
 from types import ModuleType
 from typing import Any
 
-PROVIDER_MODULES = ("base", "calling", "http", "endings", "hooks", "backups", "listening")
+from rollback_portal import sdk
+
+INTERNAL_PACKAGE = "rollback_portal.sdk.network"
 PROCESS_ENTRY_POINTS = (
     "rollback_portal.asgi:application",
     "rollback_portal.celery:app",
@@ -27,9 +29,8 @@ VARIADIC = ("VAR_POSITIONAL", "VAR_KEYWORD")
 
 def describe_python_api() -> dict[str, dict[str, Any]]:
     """Return a description of every public name, keyed by `module:name`."""
-    kinds = import_module("apps.providers.kinds")
-    module_names = [f"apps.providers.{name}" for name in PROVIDER_MODULES]
-    module_names += [f"{kinds.__name__}.{module.name}" for module in pkgutil.iter_modules(kinds.__path__)]
+    submodules = [module.name for module in pkgutil.walk_packages(sdk.__path__, f"{sdk.__name__}.")]
+    module_names = [sdk.__name__, *(name for name in submodules if not name.startswith(INTERNAL_PACKAGE))]
     api: dict[str, dict[str, Any]] = {name: {} for name in PROCESS_ENTRY_POINTS}
     for module in map(import_module, module_names):
         api |= {f"{module.__name__}:{name}": describe_object(getattr(module, name)) for name in _public_names(module)}

@@ -110,7 +110,7 @@ def describe_settings() -> list[str]:
 
 def describe_stored_names() -> dict[str, list[str]]:
     """Return the names that look internal but are stored in the database or in queued broker messages."""
-    from apps.approvals.questions.consequences import DECIDED
+    from apps.approvals.requests.handlers import DECIDED
     from apps.timeline.event_kinds import KINDS
     from rollback_portal.celery import app as celery_app
 

@@ -13,8 +13,8 @@ import pytest
 
 from rollback_portal.instance import keys
 from rollback_portal.instance.commands.test import NOT_OURS
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import servers
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.supervisor import Supervisor
 from tests.acceptance.client import FINAL, Api
 from tests.acceptance.instance import Product

@@ -12,7 +12,7 @@ from apps.deployments.models import Environment
 from apps.deployments.production import host_watch
 from apps.deployments.production.live_release import went_live
 from apps.providers.simulation import Simulators
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.simulators import ask
 
 Look = Callable[[Simulators], Any]

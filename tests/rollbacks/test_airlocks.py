@@ -13,14 +13,14 @@ from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.approval_rule import impacts_of_steps
 from apps.providers import registry
-from apps.providers.base import Provider, Risk
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import choices_of
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.models import Event
+from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory
 from tests.playbooks.conftest import browser, program
 from tests.providers.factories import ConnectionFactory

@@ -9,7 +9,7 @@ import pytest
 
 from apps.playbooks.file_format.parser import parse
 from apps.rollbacks.planning.applicable_steps import fitted, refuse_idle
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.conftest import sign_in
 from tests.deployments.conftest import program
 

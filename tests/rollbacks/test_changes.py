@@ -7,11 +7,11 @@ import re
 import pytest
 
 from apps.accounts.visibility import EVERYTHING
-from apps.communications.notifications.run_words import ended_text
+from apps.communications.notifications.run_messages import ended_text
 from apps.communications.updates.fact_check import losses_of
-from apps.figures import counts
-from apps.figures.measures import LOSS
-from apps.figures.selection import Chosen
+from apps.metrics import counts
+from apps.metrics.measures import LOSS
+from apps.metrics.selection import Chosen
 from apps.rollbacks import contributions, lifecycle
 from apps.rollbacks.api.as_json import as_json, log_row, logged
 from apps.rollbacks.models import Rollback

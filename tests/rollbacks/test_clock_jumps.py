@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.checks.models import ProbeRound
 from apps.checks.probe import probe_due
 from apps.deployments.production import host, host_watch
-from apps.deployments.production.statement import state
+from apps.deployments.production.live_status import state
 from apps.incidents.health import health
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker

@@ -13,7 +13,7 @@ from apps.deployments.production import host as hosted
 from apps.deployments.production import host_watch
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

@@ -13,11 +13,11 @@ import pytest
 from apps.accounts import lifecycle as accounts
 from apps.accounts.models import Role
 from apps.approvals.models import Question, Vote
-from apps.approvals.questions import expiry
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import expiry
+from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.racing import Racers, refusals
 from tests.rollbacks.test_starting_races import (
     BOTH,

@@ -13,7 +13,7 @@ from django.db import connection
 from psycopg_pool import PoolTimeout
 
 from apps.periodic_tasks import PeriodicTask
-from apps.providers.connections import open_lines
+from apps.providers.connections import listeners
 from apps.rollbacks.engine import known_keys, loop, worker
 from rollback_portal import lifespan, metrics
 
@@ -47,8 +47,8 @@ def collect_metrics(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def list_listeners(fail: Fail, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(open_lines.Connection.objects, "filter", fail)
-    open_lines._candidates()
+    monkeypatch.setattr(listeners.Connection.objects, "filter", fail)
+    listeners._candidates()
 
 
 @pytest.mark.usefixtures("transactional_db")

@@ -12,7 +12,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.providers.registry import provider
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.conftest import program
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.approvals.questions.reminders import remind
+from apps.approvals.requests.reminders import remind
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery
 from apps.rollbacks.engine import worker
@@ -90,7 +90,7 @@ def test_programs_ask_again_by_the_same_rules(stage: Stage, planned: Rollback) -
 
 
 def test_nobody_is_asked_again_when_nobody_is_missing(stage: Stage, planned: Rollback) -> None:
-    from apps.timeline.answers import Refused
+    from apps.timeline.exceptions import Refused
 
     stage.approve(planned)
     with pytest.raises(Refused, match="is closed"):

@@ -15,7 +15,7 @@ from django.db import connection
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.approvals.questions import lifecycle
+from apps.approvals.requests import lifecycle
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Freeze, FreezeSwitch

@@ -10,7 +10,7 @@ from apps.deployments.freezes.held_runs import consequences
 from apps.deployments.models import Freeze, FreezeSwitch
 from apps.deployments.releases.gate import gate
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.providers.factories import ConnectionFactory

@@ -15,15 +15,15 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Vote
-from apps.approvals.questions.expiry import close_overdue
-from apps.approvals.questions.vote_withdrawal import withdraw_vote
+from apps.approvals.requests.expiry import close_overdue
+from apps.approvals.requests.vote_withdrawal import withdraw_vote
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease import lease as leases
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.racing import Racers, racers

@@ -11,15 +11,15 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question, Rule
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.expiry import close_overdue
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.expiry import close_overdue
 from apps.rollbacks import lifecycle
 from apps.rollbacks.contributions import next_step
 from apps.rollbacks.engine import loop, step_approvals
 from apps.rollbacks.interventions import requests, results
 from apps.rollbacks.lease.lease import release
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.exceptions import Forbidden, Refused
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Stage
 from tests.unguarded import unguarded

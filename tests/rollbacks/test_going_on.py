@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apps.approvals.models import Debt, Question
-from apps.approvals.questions import escalation
+from apps.approvals.requests import escalation
 from apps.checklists.models import Checklist
 from apps.rollbacks.models import Rollback
 from apps.timeline.clock import database_now

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.providers.connections import lifecycle
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.providers.test_hooks import SECRET, connected, send
 from tests.rollbacks.test_outside import ONLY_HOSTING
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests

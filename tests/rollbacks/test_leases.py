@@ -22,10 +22,10 @@ from apps.rollbacks.engine.run_end import put_question
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Attempt, Rollback
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from tests.rollbacks.test_outside import ONLY_HOSTING
 
 

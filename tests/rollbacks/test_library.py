@@ -18,8 +18,8 @@ from django.test import override_settings
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions import unasked_start
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import self_approval
 from apps.approvals.voters.voters import free_seats
 from apps.demo import practice_environment, seed
 from apps.demo.world import TEAMS
@@ -40,9 +40,9 @@ from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lifecycle import vote
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.verification import after_the_run
+from apps.rollbacks.verification import follow_up_checks
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
 from tests.playbooks.conftest import program
 from tests.rollbacks.library_runs import RUNS, Run, live
 from tests.rollbacks.passing_time import grow_older
@@ -190,7 +190,7 @@ def proven_later(rollback: Rollback, world: Simulators) -> list[tuple[str, str, 
     grow_older(rollback, AFTERWARDS)
     now = database_now()
     rollback.stages.update(begins_at=now - AFTERWARDS, ends_at=now, wake_at=now)
-    while after_the_run.ask_due():
+    while follow_up_checks.ask_due():
         pass
     return list(rollback.stages.exclude(state="passed").values_list("title", "state", "message"))
 
@@ -200,7 +200,7 @@ def test_a_shipped_playbook_does_what_it_says(run: Run, world: Simulators, place
     environment = place(run)
     run.before(world, environment)
     rollback = propose(run, environment)
-    if unasked_start.asks_nobody(rollback.question):
+    if self_approval.asks_nobody(rollback.question):
         start_alone(rollback)
     elif rollback.state == "awaiting_approval":
         agree(rollback.question)

@@ -13,11 +13,11 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.deployments.models import EnvironmentConnection
-from apps.providers.base import Observation, Seen
-from apps.providers.command.provider import RUN
+from apps.providers.adapters.command.provider import RUN
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.reconciler import judge
 from apps.rollbacks.models import Rollback
+from rollback_portal.sdk.contract import Observation, Seen
 from tests.accounts.factories import PersonFactory
 from tests.faults.acting import worker
 from tests.playbooks.conftest import browser

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.providers.base import Access
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification.measured_window import examine_since
+from rollback_portal.sdk.contract import Access
 from tests.providers.foreign import LOSS_SHARE, Vendor, vendor_answering
 
 

@@ -9,18 +9,18 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments.models import EnvironmentConnection
-from apps.providers.calling import READ_TRIES
 from apps.rollbacks import lifecycle, step_questions
 from apps.rollbacks.effects import Flight, Standing, ranges, standing_of
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import diagnosis, requests
 from apps.rollbacks.interventions.options import choices_of
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.answers import Forbidden, Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused
 from apps.timeline.models import Event
+from rollback_portal.sdk.api_client import READ_TRIES
 from tests.accounts.conftest import program, sign_in
 from tests.html import html_of
 from tests.providers.factories import ConnectionFactory

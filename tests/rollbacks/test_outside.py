@@ -7,14 +7,14 @@ from typing import Any
 
 import pytest
 
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.deployments.freezes import lifecycle as freezes
 from apps.deployments.freezes import lifting
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 
 ONLY_HOSTING = """

@@ -20,7 +20,7 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.timeline import SHOWN, of_run
 from apps.rollbacks.views import run_page
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PASSWORD
 from tests.approvals.conftest import stale

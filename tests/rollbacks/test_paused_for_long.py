@@ -11,10 +11,10 @@ from django.db import DatabaseError, transaction
 from django.utils import timezone
 
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.exceptions import Forbidden, Refused
 from tests.accounts.conftest import program, sign_in
 from tests.rollbacks.conftest import PLAYBOOK, Stage
 from tests.rollbacks.passing_time import move_back

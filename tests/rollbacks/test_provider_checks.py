@@ -14,7 +14,7 @@ from apps.rollbacks.interventions import diagnosis, options
 from apps.rollbacks.models import LogLine, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import provider_checks
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.playbooks.conftest import browser
 from tests.providers.factories import ConnectionFactory
 from tests.providers.foreign import Vendor, vendor_answering

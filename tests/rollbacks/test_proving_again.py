@@ -9,12 +9,12 @@ import pytest
 
 from apps.checklists.models import Checklist
 from apps.communications.models import Notice
-from apps.communications.notifications import relapses
+from apps.communications.notifications import follow_up_alerts
 from apps.incidents import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback, Stage
-from apps.rollbacks.verification import after_the_run
-from apps.rollbacks.verification.after_the_run import Look, Seen, judge
+from apps.rollbacks.verification import follow_up_checks
+from apps.rollbacks.verification.follow_up_checks import Look, Seen, judge
 from apps.timeline.clock import database_now
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
@@ -98,10 +98,10 @@ def test_it_is_asked_when_its_time_comes_also_after_the_incident_is_resolved(sta
     item = Checklist.objects.get(title="The first half hour").items.get()
     assert item.due_at == pytest.approx(rollback.finished_at + timedelta(minutes=30), abs=timedelta(seconds=5))
     lifecycle.resolve(stage.incident, by=stage.rae)
-    assert after_the_run.ask_due() == 1
-    assert after_the_run.ask_due() == 0
+    assert follow_up_checks.ask_due() == 1
+    assert follow_up_checks.ask_due() == 0
     let_pass(rollback, 30)
-    assert after_the_run.ask_due() == 1
+    assert follow_up_checks.ask_due() == 1
     told = program(stage.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["verification"]
     assert [(one["state"], one["checks"][0]["mark"]) for one in told] == [("passed", "passed"), ("waiting", "running")]
     assert told[1]["next_at"]
@@ -113,12 +113,12 @@ def test_it_is_asked_when_its_time_comes_also_after_the_incident_is_resolved(sta
 def test_what_no_longer_holds_is_told_loudly_and_offers_a_way_on(stage: Any) -> None:
     rollback = finished(stage)
     move_to(stage, "v2.31.0")
-    assert after_the_run.ask_due() == 1
+    assert follow_up_checks.ask_due() == 1
     assert not Event.objects.filter(kind="rollback.proof_failed").exists()
     let_pass(rollback, 2)
-    assert after_the_run.ask_due() == 1
+    assert follow_up_checks.ask_due() == 1
     assert "It answers" in Event.objects.get(kind="rollback.proof_failed").details["message"]
-    assert [relapses.warn(), relapses.warn()] == [1, 0]
+    assert [follow_up_alerts.warn(), follow_up_alerts.warn()] == [1, 0]
     assert "portal fails its follow-up checks after RB-1." in Notice.objects.get(reason__startswith="not-well:").text
     browser = sign_in(stage.rae)
     page = browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
@@ -132,18 +132,18 @@ def test_what_no_longer_holds_is_told_loudly_and_offers_a_way_on(stage: Any) -> 
 def test_another_run_ends_it_early(stage: Any) -> None:
     rollback = finished(stage)
     stage.run(stage.approve(stage.propose(ONE_STEP)))
-    assert after_the_run.ask_due() == 1
+    assert follow_up_checks.ask_due() == 1
     assert [one.state for one in rollback.stages.all()] == ["superseded", "waiting"]
     assert Event.objects.filter(kind="rollback.proof_superseded").exists()
 
 
 def test_two_workers_at_once_write_one_result(stage: Any) -> None:
     rollback = finished(stage)
-    first = after_the_run._claim(Stage.objects.get(rollback=rollback, position=1).pk)
+    first = follow_up_checks._claim(Stage.objects.get(rollback=rollback, position=1).pk)
     assert first
-    assert after_the_run.ask_due() == 0
+    assert follow_up_checks.ask_due() == 0
     Stage.objects.filter(pk=first.pk).update(wake_at=database_now())  # the first one took too long
-    assert after_the_run.ask_due() == 1
+    assert follow_up_checks.ask_due() == 1
     events = Event.objects.filter(kind="rollback.proof_seen").count()
-    after_the_run._settle(first, [a_look(False)])
+    follow_up_checks._settle(first, [a_look(False)])
     assert Event.objects.filter(kind="rollback.proof_seen").count() == events

@@ -30,8 +30,8 @@ from apps.rollbacks.engine import loop
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.transitions import move
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.event_kinds import Kind
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
 from tests.racing import Racers, racers, refusals
 

@@ -10,7 +10,7 @@ from apps.rollbacks.advice.next_playbook import go_on_with
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import choices_of
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Forbidden
+from apps.timeline.exceptions import Forbidden
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Stage

@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Attempt, Rollback
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Stage

@@ -13,10 +13,10 @@ from apps.deployments.freezes import lifecycle as freezes
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Attempt, Plan, Rollback, Step
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 from tests.rollbacks.test_starting_races import put
 
@@ -122,7 +122,7 @@ def test_a_zombie_cannot_write_its_outcome(running: Rollback) -> None:
 def intended(running: Rollback) -> Attempt:
     """An intent together with its record, as the engine commits them."""
     from apps.rollbacks import events
-    from apps.timeline.log import record
+    from apps.timeline.audit_log import record
 
     with transaction.atomic():
         record(

@@ -12,8 +12,8 @@ from apps.approvals.rule_lifecycle import make_rule
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.planning.schema_fit import Migrated, Verdict, migrated_since, migrated_since_each
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused, Unacceptable
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory

@@ -18,9 +18,9 @@ from apps.providers.models import Connection
 from apps.rollbacks import lifecycle
 from apps.rollbacks.api.as_json import as_json
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.verification import kept_counts
-from apps.timeline.answers import Unacceptable
+from apps.rollbacks.verification import row_count_baselines
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.html import html_of
@@ -216,7 +216,7 @@ def test_rows_that_the_bad_release_has_deleted_are_missing_too(
     use(stage, "data", stage.environment.connections.get(role="database").connection)
     text = COUNTED.replace("tables: [orders]", f"tables: [orders], may_lose: {may_lose}")
     stage.publish(text)
-    assert (kept_counts.count_due(), kept_counts.count_due()) == (1, 0)
+    assert (row_count_baselines.count_due(), row_count_baselines.count_due()) == (1, 0)
     Deployment.objects.filter(pk=stage.bad.pk).update(deployed_at=database_now())
     server.execute("DELETE FROM orders WHERE id = 2")
     rollback = stage.run(agreed(stage, stage.propose(text)))

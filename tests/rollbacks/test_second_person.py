@@ -10,22 +10,22 @@ import pytest
 from django.db import DatabaseError
 
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import vote
+from apps.approvals.requests.lifecycle import vote
 from apps.approvals.rule_lifecycle import make_rule
 from apps.deployments import lifecycle as services
 from apps.deployments.models import Environment
-from apps.deployments.production.remembered_places import release_place
+from apps.deployments.production.account_history import release_place
 from apps.drills import lifecycle as drills
 from apps.incidents import lifecycle
-from apps.providers.connections.acted_on import accounts_of
+from apps.providers.connections.target_accounts import accounts_of
 from apps.providers.models import Connection
-from apps.providers.places.account import any_same
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
-from apps.timeline.answers import Refused
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.ids import new_id
-from apps.timeline.log import SYSTEM
+from rollback_portal.sdk.account_identity.account import any_same
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory

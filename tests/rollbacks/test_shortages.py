@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from apps.providers import http
 from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.engine.loop import is_shortage
+from rollback_portal.sdk import http_client
 from tests.faults.acting import SAY, advance_for, playbook
 
 
@@ -21,8 +21,8 @@ def test_a_run_waits_for_handles_and_then_goes_on(stage: Any, monkeypatch: pytes
 
     rollback = stage.approve(stage.propose(playbook(SAY)))
     with monkeypatch.context() as exhausted:
-        exhausted.setattr(http.certificates, "trusting", no_handles)  # it opens the certificates
-        http._transport.cache_clear()
+        exhausted.setattr(http_client.certificates, "trusting", no_handles)  # it opens the certificates
+        http_client._transport.cache_clear()
         loop.advance(rollback.pk)
     rollback.refresh_from_db()
     assert (rollback.state, rollback.lease_owner, rollback.reason) == ("running", "", "")

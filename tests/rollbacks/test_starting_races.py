@@ -20,11 +20,11 @@ from apps.accounts.events import ROLE_TAKEN
 from apps.accounts.models import Person, RoleHolding
 from apps.approvals import events as votings
 from apps.approvals.models import Question, Seat, Vote
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.models import Plan, Rollback
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
 from tests.racing import Answer, Racers, racers, refusals
 

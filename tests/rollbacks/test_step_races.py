@@ -11,11 +11,11 @@ import pytest
 from django.db import connections
 
 from apps.accounts.models import Person
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.rollbacks import lifecycle, step_questions
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 from tests.rollbacks.conftest import Stage
 
 ROUNDS = 8
@@ -72,7 +72,7 @@ def test_however_many_ask_the_same_there_is_one_question(stage: Stage, stuck: Ro
 
 
 def test_however_many_are_asked_again_the_chat_is_told_once(stage: Stage) -> None:
-    from apps.approvals.questions.reminders import remind
+    from apps.approvals.requests.reminders import remind
     from apps.timeline.models import Event
 
     planned = stage.propose()

@@ -11,8 +11,8 @@ from apps.rollbacks.engine.restore_guard import hold_after_restore
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.options import choices_of
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import Stage

@@ -13,7 +13,7 @@ from apps.deployments.overview import in_production, production_of
 from apps.deployments.releases.gate import gate
 from apps.incidents import lifecycle as incidents
 from apps.incidents.page.situation import way_back
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.conftest import program, sign_in
 from tests.deployments.factories import DeploymentFactory
 from tests.html import html_of

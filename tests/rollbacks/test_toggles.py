@@ -15,8 +15,8 @@ from apps.rollbacks.engine.scheduler import decide
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.lease.snapshot import AttemptView, RunView, StepView
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.timeline.answers import Refused, Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Refused, Unacceptable
 from tests.accounts.conftest import program, sign_in
 from tests.rollbacks.conftest import Stage, move_to
 from tests.rollbacks.test_deciding import NOW, run, step, tried

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.db import DatabaseError
 
-from apps.rollbacks import turns
+from apps.rollbacks import environment_queue
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import ONLY_HOSTING, Stage
@@ -31,10 +31,10 @@ def test_a_run_that_only_watches_gives_way_with_what_it_has_seen(stage: Stage) -
 
 def test_a_run_that_still_changes_something_gives_way_to_no_other(stage: Stage) -> None:
     rollback = stage.approve(stage.propose(WATCHED))
-    assert turns.ahead_of(rollback) == []
+    assert environment_queue.ahead_of(rollback) == []
     stage.outside.fault(kind="reset_before", slug="vercel")
     stage.run(rollback, until=lambda run: run.attempts.filter(state="ambiguous").exists())
-    assert not turns.only_watches(rollback)
+    assert not environment_queue.only_watches(rollback)
     with pytest.raises(DatabaseError, match="gives way to no other"):
         Rollback.objects.filter(pk=rollback.pk).update(state="superseded")
 

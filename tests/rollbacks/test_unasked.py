@@ -9,20 +9,20 @@ from typing import Any
 import pytest
 from django.db import OperationalError, connection
 
-from apps.providers.base import Outcome, OutcomeKind
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import attempts, run_end
 from apps.rollbacks.lease import lease, spool
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.held_run import HeldRun
 from apps.rollbacks.lease.lease import LeaseLost
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.lease.optimistic_writes import WELL_KNOWN, Clock, LookAgain
 from apps.rollbacks.models import Attempt, LogLine, Rollback
+from apps.timeline.audit.batch import update
+from apps.timeline.audit.verifier import verify
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
-from apps.timeline.record.batch import update
-from apps.timeline.record.verifier import verify
+from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from tests.rollbacks.test_leases import held_by
 
 DONE = Outcome(OutcomeKind.SUCCEEDED, "Done.", status=200)

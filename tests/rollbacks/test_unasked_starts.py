@@ -9,8 +9,8 @@ import pytest
 from apps.approvals.rule_lifecycle import make_rule
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Forbidden
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden
 from apps.timeline.models import Event
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PASSWORD

@@ -13,7 +13,7 @@ import pytest
 from apps.approvals.events import GRANTED
 from apps.communications.notifications import dispatcher
 from apps.rollbacks import wake
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from tests.rollbacks.conftest import ONLY_HOSTING
 
 MANY = 20

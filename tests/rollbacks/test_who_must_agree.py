@@ -9,7 +9,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.models import Debt
-from apps.approvals.questions import lifecycle as questions
+from apps.approvals.requests import lifecycle as questions
 from apps.approvals.rule_lifecycle import change_rule, make_rule, retire_rule
 from apps.approvals.rules.standard_rules import give_rules
 from apps.demo.team_rules import TEAM_RULES
@@ -21,8 +21,8 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
-from apps.timeline.answers import Forbidden, Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Forbidden, Refused
 from tests.accounts.conftest import program, sign_in
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory

@@ -10,8 +10,8 @@ import pytest
 from apps.checks import probe
 from apps.deployments import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from tests.rollbacks.conftest import ONLY_HOSTING, Stage
 
 FOLLOW_UP = """

@@ -10,8 +10,8 @@ import pytest
 from django.db import connections, transaction
 from django.test.utils import override_settings
 
+from apps.accounts.permission_codes import SEE
 from apps.accounts.rest_api.bearer import SERVICE_RIGHTS
-from apps.accounts.rights import SEE
 from tests.accounts.factories import TokenFactory
 from tests.security import world
 from tests.security.acting import SCOPES, Actor

@@ -5,7 +5,7 @@ from __future__ import annotations
 MATRIX = "tests/security/test_matrix.py::test_who_may_use_an_address"
 SOCKETS = "tests/security/test_sockets.py::"
 ROWS_HERE = "tests/security/test_rows.py::"
-PAGES, OPERATIONS = "tests/house/test_page_rules.py::", "tests/house/test_api_rules.py::"
+PAGES, OPERATIONS = "tests/conventions/test_page_rules.py::", "tests/conventions/test_api_rules.py::"
 HOOKS, CANARIES = "tests/providers/test_hooks.py::", "tests/security/test_canaries.py::"
 VOTES = "tests/communications/test_votes_from_slack.py::"
 BUTTONS = "tests/providers/test_slack_hook.py::"
@@ -20,7 +20,7 @@ TRIED: dict[int, tuple[str, tuple[str, ...]]] = {
     1: ("somebody else's things by their id", (MATRIX,)),
     2: ("ids mixed in bodies and paths", (
         "tests/accounts/test_api.py::test_foreign_and_unknown_references_get_the_same_answer",
-        "tests/house/test_catalogue.py::test_no_reference_can_cross_from_one_organisation_to_another",
+        "tests/conventions/test_catalogue.py::test_no_reference_can_cross_from_one_organisation_to_another",
     )),
     3: ("filters and orders by hidden columns", (
         OPERATIONS + "test_a_parameter_that_is_not_declared_is_refused",
@@ -42,7 +42,7 @@ TRIED: dict[int, tuple[str, tuple[str, ...]]] = {
         TOKENS + "test_a_service_never_votes_or_administers", MATRIX,
     )),
     9: ("another organisation's credentials", (
-        "tests/house/test_catalogue.py::test_no_reference_can_cross_from_one_organisation_to_another",
+        "tests/conventions/test_catalogue.py::test_no_reference_can_cross_from_one_organisation_to_another",
     )),
     10: ("odd methods, paths and hosts", (
         SOCKETS + "test_row_10_odd_methods_paths_and_hosts_lead_nowhere",

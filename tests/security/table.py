@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from apps.accounts.rights import (
+from apps.accounts.permission_codes import (
     ADMINISTER,
     ASK_DATABASES,
     COMMUNICATE,
@@ -26,9 +26,7 @@ from apps.accounts.rights import (
     SEE_INTERNAL,
     TICK,
 )
-from apps.accounts.rights import (
-    APPROVE as MAY_APPROVE,
-)
+from apps.accounts.permission_codes import APPROVE as MAY_APPROVE
 
 WRITE, APPROVE, ADMIN = frozenset({"write"}), frozenset({"approve"}), frozenset({"admin"})
 EITHER = WRITE | ADMIN

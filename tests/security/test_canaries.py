@@ -15,14 +15,14 @@ from celery.signals import before_task_publish
 from django.db import connection as database
 
 from apps.providers import registry
-from apps.providers.base import Access, Call, Observation, Provider, Seen, Sending
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.models import Connection
-from apps.providers.redaction import redact, secrets_in
 from apps.providers.simulation import Simulators
 from apps.rollbacks import wake
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.contract import Access, Call, Observation, Provider, Seen, Sending
+from rollback_portal.sdk.redaction import redact, secrets_in
 from tests.playbooks.conftest import browser, program
 from tests.providers.cast import ASKS, USES
 from tests.providers.conftest import connect, log, sending, this_machine

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from rollback_portal.instance.commands import check
-from tests.house.sources import ROOT, modules
+from tests.conventions.sources import ROOT, modules
 
 SILENCED = re.compile(r"#\s*nosec\b(.*)")
 WITH_A_REASON = re.compile(r" B\d{3}( B\d{3})* # \w.{8,}")

@@ -20,9 +20,9 @@ from apps.playbooks import lifecycle as playbooks
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
-from apps.timeline.record.verifier import verify
+from apps.timeline.audit.verifier import verify
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from tests.security import acting, world
 from tests.security.routes import OPERATIONS, Route
 from tests.security.table import Row, row_of

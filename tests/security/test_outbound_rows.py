@@ -15,12 +15,13 @@ import pytest
 from apps.accounts.models import Person
 from apps.checks.http import CHECK_BYTES, SHOWN, ask, run_check
 from apps.deployments.models import Environment
-from apps.providers import http, outbound
-from apps.providers.base import Access, ProviderError, Sending
-from apps.providers.calling import Api, segment
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.api_client import Api, segment
+from rollback_portal.sdk.contract import Access, ProviderError, Sending
+from rollback_portal.sdk.network import egress_policy
 from tests.accounts.conftest import ada, mallory, program, team
+from tests.conventions.sources import modules, nodes
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
-from tests.house.sources import modules, nodes
 from tests.providers.conftest import sending, serve, this_machine
 from tests.providers.foreign import register
 from tests.providers.raw import RawServer, Seen, answer, raw
@@ -124,12 +125,12 @@ def test_row_39_a_name_is_looked_up_once_and_only_that_address_is_called(
     names = Names(["93.184.215.14"], ["127.0.0.1"])
     monkeypatch.setattr(socket, "getaddrinfo", names)
     url = f"http://evil.example:{inside.port}/"
-    outbound.check_address(url)
-    with pytest.raises(http.NotSent, match="not on the public internet"):
-        http.send(http.Request("X", "GET", url, {}))
+    egress_policy.check_address(url)
+    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+        http_client.send(http_client.Request("X", "GET", url, {}))
     assert names.asked == ["evil.example"] * 2, "once when it was saved and once when it was used"
     monkeypatch.setenv("OUTBOUND_ALLOW", f"127.0.0.1:{inside.port}")
-    http.send(http.Request("X", "GET", url, {}))
+    http_client.send(http_client.Request("X", "GET", url, {}))
     assert len(names.asked) == 3, "the connection goes to the address that was looked at, not to the name again"
     assert [request.headers["host"] for request in inside.requests] == [f"evil.example:{inside.port}"]
 
@@ -139,9 +140,9 @@ def test_row_39_a_name_that_could_not_be_resolved_is_looked_at_when_it_is_used(
 ) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", Names([], ["127.0.0.1"]))
     url = f"http://late.example:{inside.port}/"
-    outbound.check_address(url)
-    with pytest.raises(http.NotSent, match="not on the public internet"):
-        http.send(http.Request("X", "GET", url, {}))
+    egress_policy.check_address(url)
+    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+        http_client.send(http_client.Request("X", "GET", url, {}))
     assert inside.requests == []
 
 
@@ -150,8 +151,8 @@ def test_row_39_a_name_with_one_private_address_among_public_ones_is_not_called(
     inside: RawServer, monkeypatch: pytest.MonkeyPatch, private: str
 ) -> None:
     monkeypatch.setattr(socket, "getaddrinfo", Names(["93.184.215.14", private]))
-    with pytest.raises(http.NotSent, match="not on the public internet"):
-        http.send(http.Request("X", "GET", f"http://half.example:{inside.port}/", {}))
+    with pytest.raises(http_client.NotSent, match="not on the public internet"):
+        http_client.send(http_client.Request("X", "GET", f"http://half.example:{inside.port}/", {}))
     assert inside.requests == []
 
 
@@ -244,24 +245,35 @@ OPENS = {
     "ftplib", "websocket", "websockets", "redis", "slack_sdk.web", "slack_sdk.webhook", "slack_sdk.socket_mode",
     "resend", "github", "upstash_redis",
 }  # fmt: skip
-DATABASES = "apps/providers/sql/protocol.py"  # looks the name up by the guard and connects to the address
-LINES = "apps/providers/slack/socket_mode.py"  # slack_sdk's frames, on a connection that dialling.py has opened
-PAIR = "apps/providers/command/processes.py"  # two ends on this machine, between a command and what guards it
-PROXY = "apps/providers/network/proxy.py"  # asks a company's proxy for a tunnel, below http.py
-RACE = "apps/providers/network/race.py"  # the addresses that the guard let through, side by side
-MAILS = "apps/providers/mail/"  # smtplib's protocol, on a connection that dialling.py has opened
+DATABASES = "apps/providers/adapters/sql/client.py"  # looks the name up by the guard and connects to the address
+LINES = (
+    "apps/providers/adapters/slack/socket_mode.py"  # slack_sdk's frames, on a connection that dialling.py has opened
+)
+PAIR = "apps/providers/adapters/command/processes.py"  # two ends on this machine, between a command and what guards it
+PROXY = "rollback_portal/sdk/network/proxy.py"  # asks a company's proxy for a tunnel, below http.py
+RACE = "rollback_portal/sdk/network/happy_eyeballs.py"  # the addresses that the guard let through, side by side
+MAILS = "apps/providers/adapters/mail/"  # smtplib's protocol, on a connection that dialling.py has opened
 GUARDED = {
-    "apps/providers/http.py", "apps/providers/connecting.py", "apps/providers/outbound.py",
-    "apps/providers/dialling.py", DATABASES, LINES, PAIR, PROXY, RACE,
-    f"{MAILS}provider.py", f"{MAILS}sending.py", f"{MAILS}session.py",
-}  # fmt: skip
+    "rollback_portal/sdk/http_client.py",
+    "rollback_portal/sdk/network/transport.py",
+    "rollback_portal/sdk/network/egress_policy.py",
+    "rollback_portal/sdk/network/sockets.py",
+    DATABASES,
+    LINES,
+    PAIR,
+    PROXY,
+    RACE,
+    f"{MAILS}provider.py",
+    f"{MAILS}sending.py",
+    f"{MAILS}session.py",
+}
 
 
 def test_row_42_nothing_but_the_guarded_modules_opens_connections() -> None:
     outside = {
         name: tree
         for name, tree in modules().items()
-        if name.startswith(("apps/providers/", "apps/checks/")) and "/simulat" not in name
+        if name.startswith(("apps/providers/", "apps/checks/", "rollback_portal/sdk/")) and "/simulat" not in name
     }
     found = {
         f"{name}: {imported}"

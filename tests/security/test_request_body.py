@@ -11,7 +11,7 @@ from django.conf import settings
 from django.core.exceptions import RequestDataTooBig
 from django.http import HttpRequest
 
-from apps.accounts.known_senders import is_known
+from apps.accounts.upload_auth import is_known
 from rollback_portal.request_body import Body, Request
 from tests.accounts.conftest import sign_in
 from tests.accounts.factories import PersonFactory

@@ -21,7 +21,7 @@ from apps.providers.models import Receipt
 from rollback_portal.api import api
 from rollback_portal.celery import app
 from tests.accounts.conftest import ada, mallory, program, sign_in, team
-from tests.house.sources import ROOT, called, document, modules, nodes, places
+from tests.conventions.sources import ROOT, called, document, modules, nodes, places
 from tests.incidents.factories import place
 from tests.providers.test_hooks import BODY, connected, send
 from tests.security import broken_urls
@@ -39,7 +39,7 @@ SMUGGLED = (
     "_connector=OR", "state__in=running", "user__password__startswith=a", "organisation=elsewhere",
     "organisation_id=1", "fields=*",
 )  # fmt: skip
-WRITERS = {"Vote": {"apps/approvals/questions/votes.py"}, "Attempt": {"apps/rollbacks/engine/attempts.py"}}
+WRITERS = {"Vote": {"apps/approvals/requests/votes.py"}, "Attempt": {"apps/rollbacks/engine/attempts.py"}}
 
 
 def test_every_row_of_the_catalogue_is_tried_or_says_why_not() -> None:

@@ -14,7 +14,7 @@ from django.utils import timezone
 from apps.accounts import grants, lifecycle
 from apps.accounts.models import Organisation, Person, Role, Token
 from apps.accounts.on_call import rotations
-from apps.accounts.rights import (
+from apps.accounts.permission_codes import (
     APPROVE,
     COMMUNICATE,
     DECLARE,
@@ -42,7 +42,7 @@ from apps.deployments import lifecycle as deployments
 from apps.deployments.freezes import lifting
 from apps.deployments.models import Deployment, Environment, Occupancy
 from apps.deployments.releases.windows import plan_window
-from apps.detection import standing_agreements
+from apps.detection import pre_approvals
 from apps.detection.models import Alarm, AlertRule, Watch
 from apps.drills.models import Calendar, Drill
 from apps.incidents import lifecycle as incidents
@@ -54,7 +54,7 @@ from apps.playbooks.models import Playbook
 from apps.postmortems.models import Postmortem, Wording
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks import proposals
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.factories import place
@@ -299,7 +299,7 @@ def _signals(side: Side, incident: Incident, playbook: Playbook) -> dict[str, An
     watch = Watch.objects.create(
         **place, playbook=playbook, severity="P1", person=side.people["requester"], look_at=timezone.now()
     )
-    standing_agreements.ask(watch, by=side.people["requester"], days=7, every_minutes=60)
+    pre_approvals.ask(watch, by=side.people["requester"], days=7, every_minutes=60)
     Alarm.objects.create(organisation=side.organisation, incident=incident, told="Much fails", severity="P1")
     return {"watch": watch.pk, "alert_rule": AlertRule.objects.create(**place, severity="P1", labels={"a": "b"}).pk}
 

@@ -17,7 +17,7 @@ from typing import Any
 
 from apps.providers.simulation import Simulators
 from rollback_portal.instance.commands.test import NOT_OURS
-from rollback_portal.instance.places import Places
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.processes import dying_with_us
 from tests.acceptance.instance import ROOT
 from tests.free_ports import a_free_port

@@ -10,7 +10,7 @@ import sys
 import httpx
 import pytest
 
-from rollback_portal.instance.places import ROOT, Places
+from rollback_portal.instance.data_dir import ROOT, Places
 from tests.instance.watching import eventually, gone, pid_of, relatives
 from tests.stories.demo import Demo
 

@@ -9,10 +9,10 @@ from typing import Any
 
 from django.db import connection, transaction
 
+from apps.timeline.audit.verifier import genesis, link_of, microseconds
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.event_kinds import KINDS, Kind, kind
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
-from apps.timeline.record.verifier import genesis, link_of, microseconds
 
 
 def noted() -> Kind:

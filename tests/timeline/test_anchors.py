@@ -19,8 +19,8 @@ from apps.accounts.models import Organisation
 from apps.timeline.anchors import lines as anchors
 from apps.timeline.anchors import signatures, writer
 from apps.timeline.anchors.writer import anchor_due
+from apps.timeline.audit import daily_check
 from apps.timeline.models import Head
-from apps.timeline.record import daily_check
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 

@@ -10,7 +10,7 @@ import pytest
 from apps.accounts.models import Organisation
 from apps.timeline.anchors import webhooks, writer
 from apps.timeline.anchors.writer import anchor_due
-from apps.timeline.record import daily_check
+from apps.timeline.audit import daily_check
 from rollback_portal import disk, doctor
 from tests.timeline import forging
 

@@ -13,10 +13,10 @@ from django.db import DatabaseError, connection, transaction
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people import erasure
 from apps.timeline.anchors.writer import anchor_due
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit.export import lines
+from apps.timeline.audit.verifier import verify
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event
-from apps.timeline.record.export import lines
-from apps.timeline.record.verifier import verify
 from tests.accounts.factories import PersonFactory
 from tests.timeline import forging
 from tests.timeline.test_verify_record import export, verify_record

@@ -11,9 +11,9 @@ from django.db import DatabaseError, connection, connections, transaction
 from hypothesis import HealthCheck, given, settings, strategies
 
 from apps.accounts.models import Organisation
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit.verifier import verify
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event
-from apps.timeline.record.verifier import verify
 from tests.timeline.forging import noted
 
 

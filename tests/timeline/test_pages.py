@@ -6,7 +6,7 @@ from django.test import Client
 
 from apps.accounts.models import Organisation
 from apps.timeline.anchors.writer import anchor_due
-from apps.timeline.record import daily_check
+from apps.timeline.audit import daily_check
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.timeline import forging
 

@@ -18,9 +18,9 @@ from apps.accounts.models import Organisation
 from apps.deployments.models import Environment, Service
 from apps.incidents.events import SEVERITY_CHANGED
 from apps.incidents.models import Incident
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit.verifier import verify
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event, Head
-from apps.timeline.record.verifier import verify
 from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory

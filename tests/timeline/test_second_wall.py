@@ -16,13 +16,13 @@ from apps.accounts.models import Organisation, Person
 from apps.accounts.sessions import people_of
 from apps.accounts.sign_in import second_factors
 from apps.incidents.models import Incident
-from apps.timeline.answers import Refused
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.isolation import row_security
-from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.conventions.test_catalogue import tables
 from tests.deployments.factories import EnvironmentFactory
-from tests.house.test_catalogue import tables
 from tests.incidents.factories import IncidentFactory
 
 

@@ -11,10 +11,10 @@ import pytest
 from asgiref.sync import sync_to_async
 from django.db import connection, transaction
 
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.event_kinds import KINDS, Kind, kind
 from apps.timeline.live import hub, stream
 from apps.timeline.live.fragment import Fragment
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory
 from tests.instance.watching import eventually

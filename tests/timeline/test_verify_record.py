@@ -16,8 +16,8 @@ from django.core.management import CommandError, call_command
 from apps.accounts.models import Organisation
 from apps.timeline.anchors import signatures, writer
 from apps.timeline.anchors.writer import anchor_due
+from apps.timeline.audit.export import lines
 from apps.timeline.models import Event
-from apps.timeline.record.export import lines
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 

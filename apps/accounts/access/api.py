@@ -14,14 +14,14 @@ from pydantic import Field
 
 from apps.accounts import rest_api
 from apps.accounts.access import tokens
-from apps.accounts.controls import waits_as_json
+from apps.accounts.dual_control import waits_as_json
 from apps.accounts.models import GroupMapping, Role, Token
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api.tokens import SCOPES
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.roles import directory_groups
-from apps.timeline.answers import Forbidden
+from apps.timeline.exceptions import Forbidden
 
 router = Router(tags=["people"])
 

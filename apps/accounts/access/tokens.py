@@ -12,11 +12,11 @@ from django.utils import timezone
 from apps.accounts import rest_api
 from apps.accounts.events import TOKEN_CREATED, TOKEN_REVOKED
 from apps.accounts.models import Organisation, Person, Token
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import tokens
-from apps.accounts.rights import ADMINISTER
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 
 SERVICE_SCOPES = {"read", "write"}
 LONGEST_APPROVING = timedelta(days=90)

@@ -18,13 +18,13 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.accounts import rest_api
 from apps.accounts.access import tokens
 from apps.accounts.access.forms import MappingForm, ServiceTokenForm
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.form_posts import refuse_into
 from apps.accounts.models import GroupMapping, Person, Role, Token
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_fresh, take_pending
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.roles import directory_groups
 from apps.accounts.sign_in import second_factors
 

@@ -7,14 +7,14 @@ from typing import Any
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.accounts import demanded_factor, rest_api
+from apps.accounts import mfa_policy, rest_api
 from apps.accounts.access_review import confirmation
 from apps.accounts.access_review.listing import as_json, everybody, seal_of
-from apps.accounts.controls import waits_as_json
+from apps.accounts.dual_control import waits_as_json
 from apps.accounts.models import AccessReview
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER
 
 router = Router(tags=["people"])
 
@@ -72,7 +72,7 @@ def list_access_confirmations(request: Request, listing: Query[rest_api.Listing]
 def set_second_factor(request: Request, body: Demand) -> dict[str, Any]:
     """The person who requires it must have one. Needs the scope `admin`."""
     rest_api.require_scope(request, rest_api.ADMIN)
-    organisation = demanded_factor.demand(request.organisation, body.demanded, by=rest_api.person_of(request))
+    organisation = mfa_policy.demand(request.organisation, body.demanded, by=rest_api.person_of(request))
     since = organisation.second_factor_since
     return {"demanded": since is not None, "since": since, "waits_for": waits_as_json(organisation)}
 

@@ -13,11 +13,11 @@ from django.utils import timezone
 from apps.accounts.access_review import listing
 from apps.accounts.events import ACCESS_REVIEWED
 from apps.accounts.models import AccessReview, Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.time_zones import zone_of
-from apps.timeline.answers import Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 
 SHOWN = 100

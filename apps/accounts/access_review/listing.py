@@ -16,9 +16,9 @@ from allauth.mfa.models import Authenticator
 from django.db.models import Prefetch, QuerySet
 from django.utils import timezone
 
-from apps.accounts.demanded_factor import DECIDING
+from apps.accounts.mfa_policy import DECIDING
 from apps.accounts.models import Grant, Organisation, Person, Role, Token
-from apps.accounts.rights import DEEDS
+from apps.accounts.permission_codes import DEEDS
 from apps.accounts.roles.holders import Holder, holders_in
 from apps.timeline.entries import moment
 

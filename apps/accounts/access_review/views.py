@@ -8,14 +8,14 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts import demanded_factor
+from apps.accounts import mfa_policy
 from apps.accounts.access_review import confirmation, listing
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_answer, search_among
-from apps.accounts.rights import ADMINISTER
 
 
 @require_GET
@@ -37,7 +37,7 @@ def show_review(request: Request) -> HttpResponse:
         "without_factor": [one.person.name for one in found if one.decides and not one.factors],
         "waits": waiting_about(request.organisation),
         "demanded_since": request.organisation.second_factor_since,
-        "has_factor": demanded_factor.has_factor(request.person.user),
+        "has_factor": mfa_policy.has_factor(request.person.user),
     }
     return render(request, "accounts/access_review.html", context)
 
@@ -58,7 +58,7 @@ def create_demand(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).or_refuse()
     require_fresh(request, back=reverse("accounts:access_review"))
     wanted = request.POST.get("wanted") == "yes"
-    organisation = demanded_factor.demand(request.organisation, wanted, by=request.person)
+    organisation = mfa_policy.demand(request.organisation, wanted, by=request.person)
     if wanted or organisation.second_factor_since is None:
         messages.success(request, "A second factor is demanded now." if wanted else "No second factor is demanded now.")
     return redirect("accounts:access_review")

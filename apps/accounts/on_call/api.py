@@ -15,9 +15,9 @@ from apps.accounts import rest_api
 from apps.accounts.models import Cover, Person, Role, Rotation
 from apps.accounts.on_call import rotations
 from apps.accounts.on_call import schedule as calls
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 
 router = Router(tags=["people"])
 

@@ -8,7 +8,7 @@ from typing import Any, cast
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 from apps.accounts.models import Organisation, Role, Rotation
 from apps.accounts.on_call.schedule import rhythm_of, shift_at
 from apps.accounts.pickers.form_fields import PickOne, let_choose

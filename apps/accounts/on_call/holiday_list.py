@@ -8,16 +8,16 @@ from itertools import chain
 
 from django.utils import timezone
 
-from apps.accounts.lists.kinds import Asked, Cells, Entry, Judge, Kind
-from apps.accounts.lists.table import Column
+from apps.accounts.bulk_import.kinds import Asked, Cells, Entry, Judge, Kind
+from apps.accounts.bulk_import.table import Column
 from apps.accounts.models import Holiday
 from apps.accounts.on_call.working_days import calendar_of, set_calendar
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.datetimes import day_of
+from apps.accounts.parsing.day_spans import days_from, days_in
+from apps.accounts.parsing.whitespace import one_line, shown
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.blanks import one_line, shown
-from apps.accounts.typed.day_spans import days_from, days_in
-from apps.accounts.typed.moments import day_of
 
 COLUMNS = (
     Column("day", (

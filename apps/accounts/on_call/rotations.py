@@ -12,11 +12,11 @@ from django.utils import timezone
 
 from apps.accounts.events import COVER_ENDED, COVER_MADE, ROTATION_SET
 from apps.accounts.models import Cover, Duty, Organisation, Person, Role, Rotation, Turn
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.time_zones import known_zones
-from apps.timeline.answers import YES, Answer, Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import YES, Answer, Refused, Unacceptable
 
 MOST_PEOPLE = 50
 LONGEST_TURN = 28  # days

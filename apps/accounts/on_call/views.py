@@ -13,18 +13,18 @@ from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.clock_times import tell_how_taken
 from apps.accounts.form_posts import refuse_into
+from apps.accounts.local_times import tell_how_taken
 from apps.accounts.models import Cover, Duty, Rotation
 from apps.accounts.on_call import rotations
 from apps.accounts.on_call import schedule as calls
 from apps.accounts.on_call.forms import CoverForm, RotationForm
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import picker
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 
 @dataclass

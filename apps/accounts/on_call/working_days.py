@@ -14,10 +14,10 @@ from django.db import transaction
 
 from apps.accounts.events import WORKING_DAYS_SET
 from apps.accounts.models import Holiday, Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 REGION = re.compile(r"([A-Z]{2})(?:-([\w ]{1,40}))?", re.ASCII)
 MOST_DAYS = 300

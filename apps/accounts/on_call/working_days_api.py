@@ -10,12 +10,12 @@ from ninja import Query, Router
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.lists import api as lists
+from apps.accounts.bulk_import import api as lists
 from apps.accounts.on_call.holiday_list import HOLIDAYS
 from apps.accounts.on_call.working_days import Calendar, calendar_of, set_calendar
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 
 router = Router(tags=["people"])
 

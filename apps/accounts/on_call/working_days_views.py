@@ -15,12 +15,12 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.form_posts import refuse_into
 from apps.accounts.on_call.working_days import Calendar, calendar_of
 from apps.accounts.on_call.working_days import set_calendar as keep_calendar
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.day_spans import days_in
+from apps.accounts.parsing.name_lists import lines_of
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.day_spans import days_in
-from apps.accounts.typed.name_lists import lines_of
 
 A_YEAR = timedelta(days=365)
 

@@ -9,14 +9,14 @@ from ninja import Query, Router, Schema, Status
 from pydantic import Field
 
 from apps.accounts import lifecycle, rest_api
-from apps.accounts.controls import waits_as_json
-from apps.accounts.lists import api as lists
+from apps.accounts.bulk_import import api as lists
+from apps.accounts.dual_control import waits_as_json
 from apps.accounts.models import Person
-from apps.accounts.people import erasure, invitations, second_accounts
+from apps.accounts.people import duplicate_accounts, erasure, invitations
 from apps.accounts.people.people_list import PEOPLE
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.accounts.roles.as_json import person_as_json
 
 router = Router(tags=["people"])
@@ -136,7 +136,7 @@ def create_distinction(request: Request, id: str, body: Distinction) -> Status:
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.find(Person, request, pk=id)
     other = rest_api.refer(Person, request, "other", pk=body.other)
-    second_accounts.tell_apart(person, other, by=rest_api.person_of(request))
+    duplicate_accounts.tell_apart(person, other, by=rest_api.person_of(request))
     return Status(201, _changed(request, person))
 
 

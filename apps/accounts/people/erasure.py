@@ -15,11 +15,11 @@ from django.db import connection, transaction
 from apps.accounts import lifecycle, sessions
 from apps.accounts.events import PERSON_ERASED
 from apps.accounts.models import FailedSignIn, Person, User
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.timeline.answers import Refused
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import record
 
 Hindrance = Callable[[Person], str]
 _hindrances: list[Hindrance] = []

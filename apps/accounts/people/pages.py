@@ -10,14 +10,14 @@ from django.utils import timezone
 
 from apps.accounts import sessions
 from apps.accounts.access_review import confirmation
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.models import Membership, Person, Role, Token
 from apps.accounts.on_call.schedule import on_call
-from apps.accounts.people import erasure, second_accounts
+from apps.accounts.people import duplicate_accounts, erasure
+from apps.accounts.permission_codes import ADMINISTER, DEEDS, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import ListPage, search, search_among
-from apps.accounts.rights import ADMINISTER, DEEDS, SEE_INTERNAL
 from apps.accounts.roles import pages as roles
 from apps.accounts.sign_in import second_factors
 
@@ -56,7 +56,11 @@ def _by_role(request: Request, everybody: QuerySet[Person]) -> dict[str, Any]:
         "gaps": search_among(request, told["gaps"], one="gap", many="gaps", page="gaps_page"),
         "vacant": told["vacant"],
         "pairs": search_among(
-            request, second_accounts.pairs(request.person.organisation_id), one="pair", many="pairs", page="pairs_page"
+            request,
+            duplicate_accounts.pairs(request.person.organisation_id),
+            one="pair",
+            many="pairs",
+            page="pairs_page",
         ),
         "without_role": _some(request, without, "without_page"),
         "invited": _some(request, everybody.filter(membership=invited).prefetch_related("roles"), "invited_page"),

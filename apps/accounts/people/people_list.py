@@ -12,16 +12,16 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
 from apps.accounts import lifecycle
-from apps.accounts.controls import waiting_about
-from apps.accounts.lists.kinds import Asked, Cells, Entry, Judge, Kind
-from apps.accounts.lists.table import Column
+from apps.accounts.bulk_import.kinds import Asked, Cells, Entry, Judge, Kind
+from apps.accounts.bulk_import.table import Column
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.models import Membership, Person, Role
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.phones import phone_of
+from apps.accounts.parsing.whitespace import one_line, shown
 from apps.accounts.people import invitations
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.blanks import one_line, shown
-from apps.accounts.typed.phones import phone_of
 
 COLUMNS = (
     Column("email", (

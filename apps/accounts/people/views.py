@@ -14,13 +14,13 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import lifecycle, rest_api
 from apps.accounts.form_posts import refuse_into
 from apps.accounts.models import Person, Role
-from apps.accounts.people import erasure, invitations, pages, second_accounts
+from apps.accounts.people import duplicate_accounts, erasure, invitations, pages
 from apps.accounts.people.forms import PersonForm
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.reauthentication import require_fresh, take_pending
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @require_GET
@@ -87,7 +87,7 @@ def create_distinction(request: Request, person_id: UUID) -> HttpResponse:
     person = rest_api.find(Person, request, pk=person_id)
     require_fresh(request, back=reverse("accounts:people"))
     other = rest_api.refer(Person, request, "other", pk=request.POST.get("other", ""))
-    if waiting := second_accounts.tell_apart(person, other, by=request.person):
+    if waiting := duplicate_accounts.tell_apart(person, other, by=request.person):
         messages.info(request, waiting.sentence)
     return redirect("accounts:people")
 

@@ -8,10 +8,10 @@ from typing import Any
 from django import forms
 from django.core.exceptions import ValidationError
 
+from apps.accounts.parsing.name_lists import words_of
+from apps.accounts.parsing.whitespace import shown
 from apps.accounts.pickers.picker import SHOWN, Choice, Picker
 from apps.accounts.pickers.widgets import PickerBox, SeveralBox
-from apps.accounts.typed.blanks import shown
-from apps.accounts.typed.name_lists import words_of
 
 MOST = 100  # as many as are chosen in one field
 

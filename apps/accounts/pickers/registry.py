@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 from django.urls import reverse
 
 from apps.accounts.pickers.picker import Picker
-from apps.timeline.answers import Answer, Missing
+from apps.timeline.exceptions import Answer, Missing
 
 Make = Callable[[Any, str], Picker]
 Admit = Callable[[Any], Answer]

@@ -7,7 +7,7 @@ import unicodedata
 
 from django.db.models import CharField, Func
 
-from apps.accounts.typed.blanks import one_line
+from apps.accounts.parsing.whitespace import one_line
 
 SIGNS = r"[\s!-/:-@\[-`{-~·–—]+"  # what stands between words, and never tells two names apart
 ACCENTS = "[\u0300-\u036f]"

@@ -9,24 +9,24 @@ from uuid import UUID
 from django.http import HttpRequest
 from ninja.security import HttpBearer
 
-from apps.accounts import demanded_factor, rights
+from apps.accounts import mfa_policy, permission_codes
 from apps.accounts.models import Person, Token
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import tokens
 from apps.accounts.rest_api.problems import Unauthenticated
-from apps.timeline.answers import Forbidden, Unacceptable
+from apps.timeline.exceptions import Forbidden, Unacceptable
 from apps.timeline.isolation import row_security
 
 READ, WRITE, APPROVE, ADMIN = "read", "write", "approve", "admin"
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS"}
 SERVICE_RIGHTS = {
-    READ: {rights.SEE_INTERNAL},
+    READ: {permission_codes.SEE_INTERNAL},
     WRITE: {
-        rights.SEE_INTERNAL,
-        rights.DECLARE,
-        rights.COMMUNICATE,
-        rights.TICK,
-        rights.REGISTER_DEPLOYMENTS,
+        permission_codes.SEE_INTERNAL,
+        permission_codes.DECLARE,
+        permission_codes.COMMUNICATE,
+        permission_codes.TICK,
+        permission_codes.REGISTER_DEPLOYMENTS,
     },
 }
 
@@ -65,7 +65,7 @@ class Bearer(HttpBearer):
         asked.actor = found.person or _service(found)
         row_security.raise_for(found.organisation_id)
         if found.person is not None:
-            demanded_factor.may_go_on(found.person).or_refuse()
+            mfa_policy.may_go_on(found.person).or_refuse()
         if request.method not in SAFE_METHODS and not {WRITE, APPROVE, ADMIN} & set(found.scopes):
             raise _lacks(found, WRITE)
         return found
@@ -102,7 +102,7 @@ def _refuse_undeclared(request: HttpRequest) -> None:
 
 
 def _service(token: Token) -> Service:
-    granted = {rights.SEE}.union(*(SERVICE_RIGHTS.get(scope, set()) for scope in token.scopes))
+    granted = {permission_codes.SEE}.union(*(SERVICE_RIGHTS.get(scope, set()) for scope in token.scopes))
     return Service(token.name, token.organisation_id, frozenset(granted))
 
 

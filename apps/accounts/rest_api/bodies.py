@@ -11,8 +11,8 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, WrapValidator
 from pydantic_core import PydanticCustomError, core_schema
 
-from apps.accounts.typed import Unreadable, durations, moments
-from apps.timeline.answers import Unacceptable
+from apps.accounts.parsing import Unreadable, datetimes, durations
+from apps.timeline.exceptions import Unacceptable
 
 DEEPEST = 32
 MOST_NODES = 10_000
@@ -47,7 +47,7 @@ def _as_typed(value: Any, read: Any) -> Any:
         if not isinstance(value, str) or value.strip().isdecimal():
             raise
     try:
-        return moments.moment_of(value)
+        return datetimes.moment_of(value)
     except Unreadable as problem:
         raise PydanticCustomError("no_moment", "{why}", {"why": str(problem)}) from None
 

@@ -12,7 +12,7 @@ from django.http import HttpResponse
 
 from apps.accounts.events import FILE_TAKEN
 from apps.accounts.models import Organisation, Person
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
 
 FORMULAS = ("=", "+", "-", "@", "\t", "\r", "\n", "|")
 

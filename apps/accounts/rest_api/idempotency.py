@@ -20,7 +20,7 @@ from ninja.responses import NinjaJSONEncoder, Status
 
 from apps.accounts.models import IdempotentAnswer, Token
 from apps.accounts.requests import Request
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.exceptions import Refused, Unacceptable
 
 HEADER = "Idempotency-Key"
 LONGEST_KEY = 200

@@ -14,7 +14,7 @@ from django.http import HttpRequest
 
 from apps.accounts.rest_api.references import viewer_of
 from apps.accounts.visibility import sight_of, within
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 MOST = 200
 USUAL = 50

@@ -9,7 +9,7 @@ from typing import Any
 from django.core.serializers.json import DjangoJSONEncoder
 from django.http import HttpResponse
 
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 MEDIA_TYPE = "application/problem+json"
 

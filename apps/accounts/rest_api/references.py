@@ -10,7 +10,7 @@ from django.http import HttpRequest
 
 from apps.accounts.requests import Request
 from apps.accounts.visibility import seen_by
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 
 Row = TypeVar("Row", bound=Model)
 NOWHERE = "There is no such thing here."

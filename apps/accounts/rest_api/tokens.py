@@ -12,7 +12,7 @@ from django.db.models import F, Q
 from django.http import HttpRequest
 from django.utils import timezone
 
-from apps.accounts import rate_limits, tries
+from apps.accounts import attempt_counter, rate_limits
 from apps.accounts.models import Token
 from apps.accounts.rest_api.problems import TooOften
 
@@ -40,12 +40,12 @@ def find(text: str, request: HttpRequest) -> Token | None:
     prefix, _, secret = rest.partition("_")
     token = _with_prefix(prefix) if kind == "rb" and prefix.isalnum() and prefix.isascii() else None
     guesses = f"wrong-secrets:{prefix}:{rate_limits.address_of(request)}"
-    if token is not None and tries.counted(guesses) >= GUESSES:
+    if token is not None and attempt_counter.counted(guesses) >= GUESSES:
         raise _too_often(GUESSING_WINDOW, "Too many wrong secrets for this token from here.")
     if token is not None and hmac.compare_digest(token.secret_hash, digest(secret)):
         return token if is_valid(token) else None
     if token is not None:
-        tries.count(guesses, GUESSING_WINDOW)
+        attempt_counter.count(guesses, GUESSING_WINDOW)
     _count_failure(request)
     return None
 
@@ -84,7 +84,7 @@ def _with_prefix(prefix: str) -> Token | None:
 
 
 def _count_failure(request: HttpRequest) -> None:
-    if tries.count(f"failed-tokens:{rate_limits.address_of(request)}", WINDOW) > FAILURES_PER_WINDOW:
+    if attempt_counter.count(f"failed-tokens:{rate_limits.address_of(request)}", WINDOW) > FAILURES_PER_WINDOW:
         raise _too_often(WINDOW, "Too many calls with tokens that are not valid.")
 
 

@@ -10,15 +10,15 @@ from ninja import Query, Router, Schema, Status
 from pydantic import Field
 
 from apps.accounts import lifecycle, rest_api
-from apps.accounts.controls import waits_as_json
+from apps.accounts.dual_control import waits_as_json
 from apps.accounts.models import Person, Role
+from apps.accounts.permission_codes import DEEDS, SCOPED, SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
-from apps.accounts.places import ENVIRONMENT, SERVICE
 from apps.accounts.requests import Request
-from apps.accounts.rights import DEEDS, SCOPED, SEE_INTERNAL
 from apps.accounts.roles import changes
 from apps.accounts.roles.as_json import person_as_json, role_as_json, with_people
 from apps.accounts.roles.pages import roles_of
+from apps.accounts.scopes import ENVIRONMENT, SERVICE
 
 router = Router(tags=["people"])
 Right = Annotated[str, rest_api.OneOf(DEEDS)]

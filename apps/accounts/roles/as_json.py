@@ -11,8 +11,8 @@ from django.db.models.functions import Cast
 from django.urls import reverse
 
 from apps.accounts.models import Person, Role
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import sees
 
 

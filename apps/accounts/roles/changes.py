@@ -11,15 +11,15 @@ from django.db import IntegrityError, transaction
 from django.utils.text import slugify
 
 from apps.accounts import grants
-from apps.accounts.controls import Loosening, agreement_needed
+from apps.accounts.dual_control import Loosening, agreement_needed
 from apps.accounts.events import ROLE_CHANGED, ROLE_CREATED, ROLE_GRANTED, ROLE_SUBSTITUTED
 from apps.accounts.grants import refuse_raising_oneself
 from apps.accounts.models import Grant, GroupMapping, Organisation, Person, Role, RoleHolding, Substitute
+from apps.accounts.permission_codes import ADMINISTER, DEEDS, EVERY, SCOPED
 from apps.accounts.permissions import may
-from apps.accounts.places import ENVIRONMENT, SERVICE, kind_of
-from apps.accounts.rights import ADMINISTER, DEEDS, EVERY, SCOPED
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.accounts.scopes import ENVIRONMENT, SERVICE, kind_of
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 MOST_SUBSTITUTES = 10
 

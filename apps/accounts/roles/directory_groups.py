@@ -8,14 +8,14 @@ from typing import Any
 from django.db import IntegrityError, transaction
 
 from apps.accounts import lifecycle
-from apps.accounts.controls import Loosening, agreement_needed
+from apps.accounts.dual_control import Loosening, agreement_needed
 from apps.accounts.events import GROUP_MAPPED, GROUP_UNMAPPED, GROUPS_NOT_FOLLOWED, GROUPS_NOT_TOLD
 from apps.accounts.grants import gained_by
 from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleHolding
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 PROVIDER = "oidc"  # an installation has one sign-in service
 

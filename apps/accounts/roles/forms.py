@@ -7,9 +7,9 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person, Role
+from apps.accounts.permission_codes import DEEDS, SCOPED
 from apps.accounts.pickers.form_fields import PickOne, let_choose
 from apps.accounts.pickers.registry import picker
-from apps.accounts.rights import DEEDS, SCOPED
 
 EVERYWHERE = [(right, deed.capitalize()) for right, deed in DEEDS.items()]
 SOMEWHERE = [(right, deed.capitalize()) for right, deed in DEEDS.items() if right in SCOPED]

@@ -6,10 +6,10 @@ from typing import Any
 
 from django.db.models import Prefetch, QuerySet
 
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.models import Grant, Organisation, Person, Role, Substitute
+from apps.accounts.permission_codes import ADMINISTER, DEEDS
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, DEEDS
 from apps.accounts.roles.holders import holders_in
 from apps.accounts.roles.unfilled import Held, held_roles, needs_of
 from apps.accounts.visibility import sees

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from apps.accounts.models import Person, Role
-from apps.accounts.places import ANYWHERE, Place
 from apps.accounts.roles.holders import Holder
+from apps.accounts.scopes import ANYWHERE, Place
 from apps.accounts.visibility import sight_of
 
 

@@ -11,13 +11,13 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.form_posts import refuse_into
 from apps.accounts.models import Role
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.accounts.roles import changes, pages
 from apps.accounts.roles.forms import GrantForm, RoleForm, SubstitutesForm
 

@@ -11,7 +11,7 @@ from django.shortcuts import redirect
 from django.urls import reverse
 from django.utils.deprecation import MiddlewareMixin
 
-from apps.accounts import demanded_factor, sessions
+from apps.accounts import mfa_policy, sessions
 from apps.accounts.middleware import API
 
 WISHED = "wished_page"  # the session's key: where somebody wanted to go who still owed a second factor
@@ -35,7 +35,7 @@ class AdmissionMiddleware(MiddlewareMixin):
         place = request.resolver_match
         if person is None or place is None or place.view_name in OPEN or not getattr(view, "login_required", True):
             return None
-        if demanded_factor.may_go_on(person):
+        if mfa_policy.may_go_on(person):
             return None
         if request.headers.get("HX-Request") == "true":
             return HttpResponse(status=204, headers={"HX-Redirect": reverse(OWED)})

@@ -20,9 +20,9 @@ from django.utils.http import url_has_allowed_host_and_scheme
 from apps.accounts import membership, sessions
 from apps.accounts.events import PASSWORD_CHANGED
 from apps.accounts.sessions import people_of
-from apps.accounts.sign_in import told_sign_ins
+from apps.accounts.sign_in import audit
+from apps.timeline.audit_log import record
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import record
 
 log = logging.getLogger("apps.accounts")
 MAILING = "mailing a link"  # the name of the thread
@@ -88,11 +88,11 @@ class AccountAdapter(DefaultAccountAdapter):
     def login(self, request: HttpRequest, user: Any) -> None:
         """Open the session, and record that it was opened."""
         super().login(request, user)
-        told_sign_ins.tell_sign_in(request, user)
+        audit.tell_sign_in(request, user)
 
     def logout(self, request: HttpRequest) -> None:
         """Record who leaves, and end the session."""
-        told_sign_ins.tell_sign_out(request.user)
+        audit.tell_sign_out(request.user)
         super().logout(request)
 
     def is_reauthentication_required(self, *, app: str, **more: Any) -> bool:

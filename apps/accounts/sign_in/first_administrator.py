@@ -14,8 +14,8 @@ from django.utils import timezone
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, SetUpLink
 from apps.accounts.standard_roles import ADMINISTRATOR
-from apps.timeline.answers import Missing, Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Missing, Refused
 
 VALID_FOR = timedelta(minutes=30)
 

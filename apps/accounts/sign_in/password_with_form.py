@@ -9,7 +9,7 @@ from django.http import HttpRequest
 
 from apps.accounts import reauthentication
 from apps.accounts.models import User
-from apps.accounts.sign_in import told_sign_ins
+from apps.accounts.sign_in import audit
 
 
 def take_password(request: HttpRequest) -> str:
@@ -25,5 +25,5 @@ def take_password(request: HttpRequest) -> str:
     if form.is_valid():
         reauthentication.prove(request, form)
         return ""
-    told_sign_ins.keep_failure(request, user.email, told_sign_ins.WRONG_PROOF)
+    audit.keep_failure(request, user.email, audit.WRONG_PROOF)
     return " ".join(form.errors.get("password", ["This password is not right."]))

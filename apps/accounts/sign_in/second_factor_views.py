@@ -25,14 +25,14 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 from fido2.webauthn import AuthenticationResponse, RegistrationResponse
 
-from apps.accounts import demanded_factor, rate_limits
+from apps.accounts import mfa_policy, rate_limits
 from apps.accounts.reauthentication import may_begin, require_fresh
 from apps.accounts.requests import Request
-from apps.accounts.sign_in import second_factors, told_sign_ins
+from apps.accounts.sign_in import audit, second_factors
 from apps.accounts.sign_in.admission import WISHED
 from apps.accounts.sign_in.allauth_adapter import next_of
 from apps.accounts.sign_in.single_sign_on_views import complete_login_stage
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 PROFILE = "accounts:profile"
 
@@ -40,7 +40,7 @@ PROFILE = "accounts:profile"
 @require_GET
 def owed(request: Request) -> HttpResponse:
     """Say that the organisation demands a second factor, and offer to set one up."""
-    if demanded_factor.may_go_on(request.person):
+    if mfa_policy.may_go_on(request.person):
         return redirect(request.session.get(WISHED, "/"))
     return render(request, "mfa/owed.html")
 
@@ -57,7 +57,7 @@ def authenticate(request: HttpRequest) -> HttpResponse:
         if tried.is_valid():
             tried.save()
             return complete_login_stage(request, stage)
-        told_sign_ins.keep_failure(request, stage.login.user.email, told_sign_ins.WRONG_FACTOR)
+        audit.keep_failure(request, stage.login.user.email, audit.WRONG_FACTOR)
     code = tried if isinstance(tried, AuthenticateForm) else AuthenticateForm(user=stage.login.user)
     code.fields["code"].widget.attrs.pop("placeholder", None)
     has = {factor.is_passkey for factor in second_factors.of(stage.login.user)}

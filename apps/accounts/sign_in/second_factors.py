@@ -20,11 +20,11 @@ from fido2.webauthn import AuthenticationResponse, RegistrationResponse
 from apps.accounts import sessions
 from apps.accounts.events import CODES_RENEWED, FACTOR_ADDED, FACTOR_REMOVED, FACTORS_FORGOTTEN
 from apps.accounts.models import Membership, Person, User
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.sessions import people_of
-from apps.timeline.answers import Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 
 APP = "an authenticator app"
 MOST_PASSKEYS = 20

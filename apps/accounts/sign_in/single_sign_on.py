@@ -34,10 +34,10 @@ from apps.accounts.events import SIGN_IN_TIED
 from apps.accounts.models import Person, User
 from apps.accounts.roles import directory_groups
 from apps.accounts.sessions import people_of
+from apps.accounts.sign_in import audit, id_tokens
 from apps.accounts.sign_in import claims as said
-from apps.accounts.sign_in import id_tokens, told_sign_ins
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import SYSTEM, record
 
 log = logging.getLogger("apps.accounts")
 
@@ -181,7 +181,7 @@ class Adapter(DefaultSocialAccountAdapter):
                 else:
                     _come_in(request, sociallogin, claims)
         except Unknown as reason:
-            told_sign_ins.keep_failure(request, str(claims.get("email") or ""), told_sign_ins.NOT_BELIEVED)
+            audit.keep_failure(request, str(claims.get("email") or ""), audit.NOT_BELIEVED)
             raise ImmediateHttpResponse(refused(request, str(reason))) from None
 
     def on_authentication_error(

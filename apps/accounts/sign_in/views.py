@@ -23,7 +23,7 @@ from fido2.webauthn import AuthenticationResponse
 
 from apps.accounts import rate_limits, reauthentication
 from apps.accounts.models import Organisation, User
-from apps.accounts.sign_in import second_factors, told_sign_ins
+from apps.accounts.sign_in import audit, second_factors
 from apps.accounts.sign_in.admission import WISHED
 from apps.accounts.sign_in.allauth_adapter import next_of
 
@@ -47,7 +47,7 @@ class SignIn(LoginView):
     def form_invalid(self, form: Any) -> HttpResponse:
         """Show the form again; the status says when it is no use to go on."""
         if {"login", "password"} <= form.cleaned_data.keys():
-            told_sign_ins.keep_failure(self.request, form.cleaned_data["login"], told_sign_ins.WRONG_PASSWORD)
+            audit.keep_failure(self.request, form.cleaned_data["login"], audit.WRONG_PASSWORD)
         return rate_limits.told(super().form_invalid(form), form)
 
     def get_context_data(self, **kwargs: Any) -> dict[str, Any]:
@@ -86,7 +86,7 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
         if forms[given].is_valid():
             reauthentication.prove(request, forms[given])
             return redirect(next_of(request))
-        told_sign_ins.keep_failure(request, cast(User, request.user).email, told_sign_ins.WRONG_PROOF)
+        audit.keep_failure(request, cast(User, request.user).email, audit.WRONG_PROOF)
     if not ways.forms:
         request.session[WISHED] = next_of(request)  # whoever sets up a first factor goes on there
     context = {

@@ -10,7 +10,7 @@ from ninja import Query, Router, Status
 
 from apps.accounts import rest_api
 from apps.approvals.models import Debt
-from apps.approvals.questions import acknowledgements
+from apps.approvals.requests import acknowledgements
 
 router = Router(tags=["approvals"])
 

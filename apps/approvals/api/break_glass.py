@@ -8,12 +8,12 @@ from django.http import HttpRequest
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
-from apps.accounts.controls import waits_as_json
+from apps.accounts.dual_control import waits_as_json
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
-from apps.accounts.rights import SEE_INTERNAL
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import BreakGlass, Question
-from apps.timeline.answers import Forbidden
+from apps.timeline.exceptions import Forbidden
 
 router = Router(tags=["approvals"])
 

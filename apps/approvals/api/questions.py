@@ -10,11 +10,11 @@ from ninja import Field, Query, Router, Status
 from apps.accounts import rest_api
 from apps.approvals.models import Question
 from apps.approvals.question_card import as_json
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions import reminders
-from apps.approvals.questions.vote_withdrawal import own_vote
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests import reminders
+from apps.approvals.requests.vote_withdrawal import own_vote
 from apps.approvals.rules.vocabulary import DECISIONS
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 router = Router(tags=["approvals"])
 

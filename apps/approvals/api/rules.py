@@ -10,15 +10,15 @@ from ninja import Query, Router, Schema, Status
 from pydantic import Field
 
 from apps.accounts import rest_api
-from apps.accounts.controls import waits_as_json
+from apps.accounts.dual_control import waits_as_json
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.approvals import authority_preview, rule_lifecycle
 from apps.approvals.models import Rule
 from apps.approvals.permissions import role_names
 from apps.approvals.rules.overlaps import overlaps
-from apps.approvals.rules.places import Environments
+from apps.approvals.rules.scopes import Environments
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, QUESTIONS, SEVERITIES
 from apps.approvals.rules.wording import says
 

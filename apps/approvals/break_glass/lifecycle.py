@@ -12,16 +12,16 @@ from typing import Any
 from django.db import transaction
 from django.db.models import QuerySet
 
-from apps.accounts.controls import Loosening, agreement_needed
+from apps.accounts.dual_control import Loosening, agreement_needed
 from apps.accounts.models import Organisation, Person
-from apps.accounts.people.second_accounts import alike_around
+from apps.accounts.people.duplicate_accounts import alike_around
+from apps.accounts.permission_codes import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER, APPROVE, APPROVE_RESTORES, PROPOSE
 from apps.approvals import events
 from apps.approvals.models import BreakGlass, ControlChange
-from apps.timeline.answers import YES, Answer, Forbidden, Refused, Unacceptable, no
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import YES, Answer, Forbidden, Refused, Unacceptable, no
 
 MINUTES = 30
 LONGEST = 2000

@@ -8,20 +8,20 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Person, RoleHolding
+from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.accounts.rights import PROPOSE
 from apps.approvals import events
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import BreakGlass, Question
-from apps.approvals.questions import acknowledgements
-from apps.approvals.questions.consequences import DECIDED, close
-from apps.approvals.questions.vote_count import consume
-from apps.approvals.questions.votes import demand_acceptance, demand_content
+from apps.approvals.requests import acknowledgements
+from apps.approvals.requests.handlers import DECIDED, close
+from apps.approvals.requests.vote_consumption import consume
+from apps.approvals.requests.votes import demand_acceptance, demand_content
 from apps.approvals.rules.seats import listed
 from apps.approvals.voters.voters import free_seats, holders_of
-from apps.timeline.answers import YES, Answer, Forbidden, Refused, no
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import YES, Answer, Forbidden, Refused, no
 
 TOLD_WITHIN_MINUTES = 60
 

@@ -9,7 +9,7 @@ from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person, Role
 from apps.accounts.people.people_picker import People
-from apps.accounts.rights import APPROVE, PROPOSE
+from apps.accounts.permission_codes import APPROVE, PROPOSE
 
 NOT_CHOSEN = "!"  # how a password's hash begins where there is none
 

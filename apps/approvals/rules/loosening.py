@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any
 
-from apps.accounts.rights import APPROVE
+from apps.accounts.permission_codes import APPROVE
 from apps.approvals.rules.matching import PRODUCTION, Place, Situation, candidate_of, matches
 from apps.approvals.rules.seats import seats
 from apps.approvals.rules.strictness import covers, decide

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from apps.accounts.rights import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
+from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
 from apps.approvals.rules.strictness import Candidate
 from apps.approvals.rules.vocabulary import DESTRUCTIVE, ENVIRONMENT_KINDS, OF_THE_PROCEDURE, RESTORE, is_besides
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from apps.accounts.places import place_of
 from apps.accounts.roles.unfilled import Need
+from apps.accounts.scopes import place_of
 from apps.approvals.models import Rule
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from apps.approvals.rules.ruling import Own
+from apps.approvals.rules.evaluation import Own
 
 
 @dataclass(frozen=True)

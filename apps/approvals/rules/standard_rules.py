@@ -14,7 +14,7 @@ from apps.approvals.rules.procedures import procedures_of
 from apps.approvals.rules.validation import read
 from apps.approvals.rules.vocabulary import PRIVACY, RESTORE
 from apps.approvals.rules.wording import says
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 
 RESTORES: Mapping[str, Any] = {  # even at P0, and even where the playbook asks others
     "name": "Restores",

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from apps.approvals.rules.places import environments_of, named
 from apps.approvals.rules.procedures import procedures_of
+from apps.approvals.rules.scopes import environments_of, named
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, QUESTIONS, SEVERITIES, is_besides
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 LONGEST_MINUTES = 7 * 24 * 60
 MOST_VOTES = 20

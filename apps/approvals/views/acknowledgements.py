@@ -9,7 +9,7 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_POST
 
 from apps.accounts.requests import Request
-from apps.approvals.questions import acknowledgements
+from apps.approvals.requests import acknowledgements
 
 
 @require_POST

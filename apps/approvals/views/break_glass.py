@@ -10,19 +10,19 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.reauthentication import is_fresh, require_fresh, take_pending
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.accounts.visibility import sees
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.break_glass import start_alone
 from apps.approvals.models import BreakGlass
 from apps.approvals.views.questions import found_question
-from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Unacceptable
 
 
 @require_GET

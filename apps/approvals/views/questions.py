@@ -10,22 +10,22 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.reauthentication import is_fresh, require_fresh, take_pending
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import seen_by, sees
 from apps.approvals import control_changes, permissions
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.models import Question
 from apps.approvals.question_card import SEATED, card
-from apps.approvals.questions import acknowledgements, lifecycle, reminders
-from apps.approvals.questions.vote_withdrawal import may_withdraw, own_vote
-from apps.approvals.questions.waiting import answered_by
+from apps.approvals.requests import acknowledgements, lifecycle, reminders
+from apps.approvals.requests.vote_withdrawal import may_withdraw, own_vote
+from apps.approvals.requests.waiting import answered_by
 from apps.approvals.rules.seats import listed
-from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Unacceptable
 
 
 @require_GET

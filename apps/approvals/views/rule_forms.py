@@ -7,13 +7,13 @@ from typing import Any
 from django import forms
 
 from apps.accounts.models import Person
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.durations import length_in
+from apps.accounts.parsing.form_fields import LengthField
+from apps.accounts.parsing.name_lists import lines_of, words_of
 from apps.accounts.pickers.form_fields import PickOne, PickSeveral, let_choose
 from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import picker
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.durations import length_in
-from apps.accounts.typed.form_fields import LengthField
-from apps.accounts.typed.name_lists import lines_of, words_of
 from apps.approvals.models import Rule
 from apps.approvals.permissions import role_names
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, OF_THE_PROCEDURE, QUESTIONS, SEVERITIES

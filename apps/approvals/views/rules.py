@@ -12,16 +12,16 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.form_posts import refuse_into
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.pickers.picker import Picker
 from apps.accounts.pickers.registry import picker
 from apps.accounts.reauthentication import require_fresh, take_pending
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.accounts.visibility import seen_by
-from apps.approvals import rule_lifecycle, working_alone
+from apps.approvals import rule_lifecycle, single_operator
 from apps.approvals.authority_preview import preview, read_wanted
 from apps.approvals.models import Rule
 from apps.approvals.permissions import role_names
@@ -47,7 +47,7 @@ def list_rules(request: Request) -> HttpResponse:
         "overlaps": found,
         "retired": seen_by(Rule.objects.filter(active=False), request.person),
         "may_administer": may(request.person, ADMINISTER),
-        "may_work_alone": working_alone.may_work_alone(request.person),
+        "may_work_alone": single_operator.may_work_alone(request.person),
         "waits": waiting_about(request.organisation, *rules),
     }
     return render(request, "approvals/rules.html", context)
@@ -113,7 +113,7 @@ def create_working_alone(request: Request) -> HttpResponse:
     """Let the only person here who decides work without a second one."""
     may(request.person, ADMINISTER).or_refuse()
     require_fresh(request, back=reverse("rules:rules"))
-    working_alone.work_alone(request.organisation, by=request.person)
+    single_operator.work_alone(request.organisation, by=request.person)
     return _done(request, "You work without a second person from now on. It ends as soon as somebody else takes part.")
 
 

@@ -12,12 +12,12 @@ from uuid import UUID
 from django.db import connection
 
 from apps.accounts.models import Person
-from apps.accounts.people.second_accounts import SAME, alike_around
+from apps.accounts.people.duplicate_accounts import SAME, alike_around
 from apps.approvals import events
 from apps.approvals.models import Question, Vote
 from apps.approvals.rules.seats import listed
 from apps.approvals.voters.voters import free_seats
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
 
 START = "rollback.start"
 DOUBTS = """

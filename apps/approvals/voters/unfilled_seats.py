@@ -9,7 +9,7 @@ from apps.accounts.models import RoleHolding
 from apps.approvals.models import Question
 from apps.approvals.rules.seats import seats
 from apps.approvals.voters.voters import Seated, Voter, free_seats, holders_of
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 
 def refuse_alone(organisation_id: Any, demand: Mapping[str, Any], *, by: Any, advice: str) -> None:

@@ -10,16 +10,16 @@ from django.utils import timezone
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import COMMUNICATE
 from apps.approvals.models import Question
 from apps.communications.maintenance import lifecycle
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.answers import Unacceptable
 from apps.timeline.entries import moment
+from apps.timeline.exceptions import Unacceptable
 
 router = Router(tags=["communications"])
 

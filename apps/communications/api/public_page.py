@@ -10,9 +10,9 @@ from ninja import Field, Router
 
 from apps.accounts import rest_api
 from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER
 from apps.communications.status_page import public_page
 from apps.deployments.models import Environment
 from apps.providers.models import Connection

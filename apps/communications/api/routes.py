@@ -7,9 +7,9 @@ from typing import Annotated, Any
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.accounts.visibility import seen_by
 from apps.communications.chat import accounts
 from apps.communications.models import Moment, Notice, Route

@@ -7,9 +7,9 @@ from typing import Any
 from ninja import Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER
 from apps.communications.models import Subscription
 from apps.communications.subscribers import subscriptions
 from apps.timeline.entries import moment

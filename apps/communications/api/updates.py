@@ -10,21 +10,21 @@ from django.urls import reverse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.approvals.models import Question
 from apps.communications.models import Update, WaitingUpdate
 from apps.communications.permissions import may_tell
 from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.mail_texts import address_of
-from apps.communications.updates import approval, corrections, fact_check, lifecycle, public_silence
-from apps.communications.updates.ready_texts import ready_text
+from apps.communications.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
+from apps.communications.updates.message_templates import ready_text
 from apps.incidents.models import Incident
 from apps.incidents.permissions import sees_inside
 from apps.incidents.states import IncidentState
-from apps.timeline.answers import Unacceptable
 from apps.timeline.entries import moment
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Visibility
 
 router = Router(tags=["communications"])
@@ -125,7 +125,7 @@ def put_update(request: Request, id: str, body: Correction) -> Status:
 def create_public_silence(request: Request, id: str, body: Silence) -> Status:
     """Nobody is asked any more to tell them. A public update later is still possible."""
     rest_api.require_scope(request, rest_api.WRITE)
-    kept = public_silence.keep_from_the_public(
+    kept = unannounced_incidents.keep_from_the_public(
         rest_api.find(Incident, request, pk=id), by=request.actor, reason=body.reason
     )
     return Status(201, {"incident": str(kept.incident_id), "reason": kept.reason, "at": moment(kept.created_at)})

@@ -19,20 +19,20 @@ from django.urls import reverse
 from django.utils.crypto import salted_hmac
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.communications import events
 from apps.communications.models import ChatAccount, Notice
 from apps.communications.outbox.formats import conversing
 from apps.communications.outbox.outbox import put
-from apps.providers.base import ProviderError
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import KeysMissing, SealBroken
-from apps.providers.conversing import CallingByMail, Deed, Profile
 from apps.providers.models import Connection
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from rollback_portal.sdk.capabilities.chat import CallingByMail, Deed, Profile
+from rollback_portal.sdk.contract import ProviderError
 
 SALT = "communications.chat-account"
 SIGNER = signing.TimestampSigner(salt=SALT, sep=".")

@@ -12,18 +12,18 @@ from uuid import UUID
 from django.conf import settings
 from django.urls import reverse
 
-from apps.accounts import demanded_factor
+from apps.accounts import mfa_policy
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.unasked_start import asks_nobody
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.self_approval import asks_nobody
 from apps.approvals.rules.matching import is_production
 from apps.communications.chat import accounts
 from apps.communications.outbox.formats import conversing
 from apps.communications.outbox.outbox import put
 from apps.deployments.production.reach import reaches_production
-from apps.providers.conversing import Button, Deed, Message
 from apps.providers.models import Connection
-from apps.timeline.answers import YES, Answer, Refused, no
+from apps.timeline.exceptions import YES, Answer, Refused, no
+from rollback_portal.sdk.capabilities.chat import Button, Deed, Message
 
 APPROVE, REJECT, READ = "approve", "reject", "read"
 DONE = {APPROVE: "You approved: {title}", REJECT: "You rejected: {title}"}
@@ -114,7 +114,7 @@ def _answer(connection: Connection, deed: Deed) -> str:
     if question.state == "open" and not (answer := may_press(question)):
         return f"{answer.because} Nothing was counted: {address_of(question)}"
     try:
-        demanded_factor.may_go_on(person).or_refuse()
+        mfa_policy.may_go_on(person).or_refuse()
         note = f"pressed in {connection.name}"
         lifecycle.vote(question, by=person, decision=deed.action, content_hash=content_hash, note=note)
     except Refused as refusal:

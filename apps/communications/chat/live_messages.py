@@ -18,8 +18,8 @@ from django.db import transaction
 from django.db.models import Q
 
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import role_names
-from apps.approvals.questions.unasked_start import asks_nobody
+from apps.approvals.requests.lifecycle import role_names
+from apps.approvals.requests.self_approval import asks_nobody
 from apps.approvals.rules.seats import sentence
 from apps.approvals.voters.voters import free_seats, holders_of
 from apps.communications.chat import accounts
@@ -30,13 +30,13 @@ from apps.communications.status_words import PHASES
 from apps.communications.time_words import clock
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
-from apps.providers.base import Outcome, OutcomeKind, Sending
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import KeysMissing, SealBroken
-from apps.providers.conversing import Button, Message
 from apps.providers.models import Connection
 from apps.timeline.clock import clock_timestamp, database_now
 from apps.timeline.models import Event, Visibility
+from rollback_portal.sdk.capabilities.chat import Button, Message
+from rollback_portal.sdk.contract import Outcome, OutcomeKind, Sending
 
 LEASE = timedelta(seconds=60)
 

@@ -15,12 +15,12 @@ from apps.communications.permissions import may_tell
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
 from apps.providers import registry
-from apps.providers.base import Call, Sending
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
-from apps.timeline.answers import Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Call, Sending
 
 PAGING = "paging"
 INPUT = "pagerduty_incident"  # what playbooks call it

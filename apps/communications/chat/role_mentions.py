@@ -10,16 +10,16 @@ from django.db import transaction
 
 from apps.accounts.models import Role, RoleHolding
 from apps.accounts.on_call.schedule import on_call
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.communications import events
 from apps.communications.chat.accounts import callable_as
 from apps.communications.models import ChatGroup
 from apps.communications.outbox.formats import conversing
-from apps.providers.conversing import CallingByMail
 from apps.providers.models import Connection
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.capabilities.chat import CallingByMail
 
 NAMED = re.compile(r"(?<![\w@.])@([a-z][a-z0-9_-]*)")
 GROUP = re.compile(r"S[A-Z0-9]{2,40}\Z")  # Slack's id of a user group

@@ -11,15 +11,15 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.lifecycle import Fact
-from apps.approvals.rules.ruling import Ruling, rule_for
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.rules.evaluation import Ruling, rule_for
 from apps.communications.maintenance.publishing import Announcement, publish, reword
 from apps.communications.models import Component, Maintenance, WaitingMaintenance
 from apps.communications.time_words import clock
 from apps.communications.updates.approval import KIND as TO_THE_OUTSIDE
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.answers import Forbidden, Refused
+from apps.timeline.exceptions import Forbidden, Refused
 
 KIND = "maintenance.announcement"
 

@@ -11,8 +11,8 @@ from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may
-from apps.accounts.rights import COMMUNICATE
 from apps.approvals.models import Question
 from apps.approvals.outdated_questions import hold_rules
 from apps.communications import events
@@ -21,8 +21,8 @@ from apps.communications.maintenance.publishing import Announcement, columns, pu
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow
 from apps.incidents.plain_text import plain
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 LONGEST = timedelta(days=14)
 FARTHEST = timedelta(days=366)  # beyond it a year was mistyped

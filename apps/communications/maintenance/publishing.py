@@ -13,7 +13,7 @@ from apps.communications import events
 from apps.communications.models import Maintenance, MaintenancePart
 from apps.communications.time_words import clock
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
 
 
 @dataclass(frozen=True)

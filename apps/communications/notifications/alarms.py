@@ -10,8 +10,8 @@ from django.db.models.functions import Now
 
 from apps.communications.chat.pagerduty_incidents import PAGING
 from apps.communications.notifications.dispatcher import CHAT, MISSED
-from apps.communications.notifications.local_connections import connection_of
 from apps.communications.notifications.personal_messages import URGENT
+from apps.communications.notifications.scoped_channels import connection_of
 from apps.communications.outbox.outbox import put
 from apps.detection.models import Alarm
 

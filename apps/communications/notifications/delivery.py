@@ -22,12 +22,12 @@ from apps.communications.notifications.send_methods import OVER, SendMethod, way
 from apps.communications.outbox.formats import conversing
 from apps.communications.outbox.outbox import HEAD
 from apps.communications.subscribers import mailing
-from apps.providers.base import Outcome, OutcomeKind, Seen, Sending
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
 from apps.timeline.event_kinds import Kind
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk.contract import Outcome, OutcomeKind, Seen, Sending
 
 logger = logging.getLogger(__name__)
 

@@ -16,9 +16,9 @@ from apps.approvals.models import Question
 from apps.communications.chat.accounts import callable_as, known
 from apps.communications.chat.pagerduty_incidents import PAGING
 from apps.communications.models import Notice, Way
-from apps.communications.notifications.local_connections import connection_of, connections_of
 from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
 from apps.communications.notifications.reachability import voters
+from apps.communications.notifications.scoped_channels import connection_of, connections_of
 from apps.communications.outbox.outbox import put
 from apps.communications.time_words import clock
 from apps.deployments.events import WANTED

@@ -19,26 +19,26 @@ from apps.accounts.on_call import schedule
 from apps.approvals import events
 from apps.approvals.events import ASKED, ASKED_AGAIN
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import role_names
-from apps.approvals.questions.unasked_start import asks_nobody
+from apps.approvals.requests.lifecycle import role_names
+from apps.approvals.requests.self_approval import asks_nobody
 from apps.approvals.rules.seats import approvers, listed
 from apps.communications.chat.buttons import address_of
 from apps.communications.chat.live_messages import touch
 from apps.communications.events import POSTED, UPDATE_CORRECTED
 from apps.communications.models import Notice, Shows, Update
 from apps.communications.notifications.channels import name_of_channel
-from apps.communications.notifications.corrected_words import put_right_update, tell_pagers
+from apps.communications.notifications.corrections import put_right_update, tell_pagers
 from apps.communications.notifications.direct_messages import REACHED, call, remind_of_updates
-from apps.communications.notifications.local_connections import connection_of, connections_of
 from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
 from apps.communications.notifications.reachability import voters
 from apps.communications.notifications.routes import catch_up, send_along
+from apps.communications.notifications.scoped_channels import connection_of, connections_of
 from apps.communications.outbox.formats import conversing
 from apps.communications.outbox.outbox import begin_thread, called_at, put
 from apps.communications.subscribers.mailing import mail_subscribers
 from apps.communications.time_words import clock
 from apps.communications.updates import lifecycle
-from apps.communications.updates.automatic_words import tell_of_automatic_rollbacks
+from apps.communications.updates.auto_rollback_updates import tell_of_automatic_rollbacks
 from apps.communications.updates.closing import say_it_is_over, say_what_is_over
 from apps.communications.updates.playbook_words import hear_promises
 from apps.deployments.models import EnvironmentConnection

@@ -10,11 +10,11 @@ from apps.accounts.models import Person
 from apps.accounts.people.invitations import mail_is_set_up
 from apps.communications.chat.accounts import known
 from apps.communications.models import BY_TELEPHONE, Device, Way
-from apps.communications.notifications.local_connections import connection_of, connections_of
+from apps.communications.notifications.scoped_channels import connection_of, connections_of
 from apps.communications.people.messages import put_for
 from apps.incidents.models import Incident, Severity
-from apps.providers.kinds.phone_numbers import dialled
 from apps.providers.models import Connection
+from rollback_portal.sdk.shared.phone_numbers import dialled
 
 URGENT = (Severity.P0, Severity.P1)  # nobody is woken for less
 

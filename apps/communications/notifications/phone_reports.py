@@ -7,9 +7,9 @@ from typing import Any
 from apps.communications.models import Notice
 from apps.communications.notifications import delivery
 from apps.providers import registry
-from apps.providers.listening import Tracing
 from apps.providers.models import Connection
 from apps.timeline.clock import database_now
+from rollback_portal.sdk.capabilities.inbound_events import Tracing
 
 
 def hear(sender: Any, *, connection: Connection, told: dict[str, Any], **more: Any) -> None:

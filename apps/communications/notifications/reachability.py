@@ -7,14 +7,14 @@ from typing import Any
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.questions.reminders import Unreached
+from apps.approvals.requests.reminders import Unreached
 from apps.approvals.rules.seats import listed
 from apps.approvals.voters.unfilled_seats import unfilled
 from apps.approvals.voters.voters import free_seats, holders_of
 from apps.communications.models import Notice
-from apps.communications.notifications.local_connections import connections_of
 from apps.communications.notifications.personal_messages import Ways
-from apps.providers.kinds.phone_numbers import dialled
+from apps.communications.notifications.scoped_channels import connections_of
+from rollback_portal.sdk.shared.phone_numbers import dialled
 
 NO_WAY = "No chat, mail server or phone is set up for this."
 NAMED = 3

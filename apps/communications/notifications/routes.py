@@ -13,12 +13,12 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.communications import events
 from apps.communications.chat.role_mentions import called_in
 from apps.communications.models import Moment, Notice, Route, Update
-from apps.communications.notifications.local_connections import connection_of
+from apps.communications.notifications.scoped_channels import connection_of
 from apps.communications.outbox.formats import sends_mails, way_of
 from apps.communications.outbox.outbox import put
 from apps.communications.permissions import may_tell
@@ -31,9 +31,9 @@ from apps.incidents.plain_text import plain
 from apps.incidents.states import IncidentState
 from apps.providers import registry
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 from apps.timeline.models import Visibility
 
 UNASSESSED = (IncidentState.INVESTIGATING,)

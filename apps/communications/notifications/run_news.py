@@ -17,10 +17,10 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.communications.models import Notice
 from apps.communications.notifications.direct_messages import call
-from apps.communications.notifications.local_connections import connections_of
 from apps.communications.notifications.personal_messages import Ways
 from apps.communications.notifications.personal_messages import tell as tell_alone
-from apps.communications.notifications.run_words import ended_text, started_text
+from apps.communications.notifications.run_messages import ended_text, started_text
+from apps.communications.notifications.scoped_channels import connections_of
 from apps.deployments.connection_roles import ONLY_TELL
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState

@@ -19,10 +19,10 @@ from apps.communications.people.push_service import push
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers import registry
-from apps.providers.base import Access, IdempotencyClass, Observation, Outcome, OutcomeKind, Provider, Sending
 from apps.providers.connections import credentials, webhooks
-from apps.providers.conversing import Conversing, Message
 from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat import Conversing, Message
+from rollback_portal.sdk.contract import Access, IdempotencyClass, Observation, Outcome, OutcomeKind, Provider, Sending
 
 OVER = "The request was closed before this could be sent."
 MOST_CALLS = 2

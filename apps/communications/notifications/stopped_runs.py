@@ -20,10 +20,10 @@ from apps.approvals.rules.seats import listed
 from apps.communications.models import Moment, Notice
 from apps.communications.notifications.alarms import PAGING
 from apps.communications.notifications.direct_messages import call
-from apps.communications.notifications.local_connections import connection_of, connections_of
 from apps.communications.notifications.personal_messages import Ways, is_urgent, tell
 from apps.communications.notifications.routes import routes_for
-from apps.communications.notifications.run_words import stopped_text
+from apps.communications.notifications.run_messages import stopped_text
+from apps.communications.notifications.scoped_channels import connection_of, connections_of
 from apps.communications.outbox.formats import conversing, sends_mails
 from apps.communications.outbox.outbox import put
 from apps.rollbacks import events
@@ -31,8 +31,8 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approval_rules import roles_that_operate
 from apps.rollbacks.states import RollbackState
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Event, Visibility
 
 FIRST_AGAIN, EVERY = timedelta(minutes=5), timedelta(minutes=15)

@@ -9,10 +9,10 @@ from typing import Any
 from apps.communications.models import Way
 from apps.incidents.states import IncidentState
 from apps.providers import registry
-from apps.providers.base import Call, Provider
-from apps.providers.conversing import Conversing
 from apps.providers.models import Connection
 from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.chat import Conversing
+from rollback_portal.sdk.contract import Call, Provider
 
 STATUS_WORDS = {  # what Statuspage and Cachet call our phases
     IncidentState.INVESTIGATING: "investigating",

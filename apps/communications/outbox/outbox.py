@@ -8,18 +8,18 @@ from typing import Any
 from django.db import transaction
 
 from apps.accounts.models import Organisation
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.communications import events
 from apps.communications.models import LivingNotice, Loudness, Notice, Shows
 from apps.communications.outbox.formats import conversing
 from apps.deployments.validation import HIDING
 from apps.incidents.models import Incident
 from apps.incidents.terms import severity_named
-from apps.providers.conversing import EVERYBODY, PRESENT
 from apps.providers.models import Connection
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from rollback_portal.sdk.capabilities.chat import EVERYBODY, PRESENT
 
 HEAD = "incident:"  # how the reason of a thread's head begins
 CORRECTED = "corrected:"  # and that of a word on a page that is already there

@@ -11,10 +11,10 @@ from apps.accounts.models import Person
 from apps.communications import events
 from apps.communications.models import Device
 from apps.communications.people import web_push
-from apps.providers import outbound
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Refused, Unacceptable
+from rollback_portal.sdk.network import egress_policy
 
 MOST = 10
 PORTS = frozenset({443})  # of push services on the internet
@@ -75,6 +75,6 @@ def _refuse_what_cannot_be(endpoint: str, public_key: str, secret: str) -> None:
     if not right or not endpoint or len(endpoint) > 1000:
         raise Unacceptable(BROKEN, field="endpoint")
     try:
-        outbound.check_address(endpoint, public_ports=PORTS)
-    except outbound.AddressRefused as refused:
+        egress_policy.check_address(endpoint, public_ports=PORTS)
+    except egress_policy.AddressRefused as refused:
         raise Unacceptable(f"The push service of this browser cannot be used. {refused}", field="endpoint") from None

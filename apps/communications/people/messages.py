@@ -14,8 +14,8 @@ from apps.accounts.models import Person
 from apps.communications.models import Device, Notice, Way
 from apps.communications.outbox.outbox import UNSEEN, put
 from apps.providers.models import Connection
-from apps.timeline.answers import Missing
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Missing
 from apps.timeline.ids import new_id
 
 RECEIPTS = Signer(salt="communications.receipt", sep=".")

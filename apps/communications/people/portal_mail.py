@@ -11,7 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.mail import EmailMessage
 
 from apps.communications.models import Notice
-from apps.providers.base import Outcome, OutcomeKind, Sending
+from rollback_portal.sdk.contract import Outcome, OutcomeKind, Sending
 
 CONFIGURATION = frozenset({530, 534, 535, 538})  # the server does not let the portal in: an operator can change that
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.time_zones import known_zones, zone_of
 from apps.communications.models import Way
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @transaction.atomic

@@ -12,9 +12,9 @@ from apps.communications.models import Device, Notice
 from apps.communications.people import devices, web_push
 from apps.communications.people.messages import address_of, receipt_of
 from apps.communications.people.preferences import is_quiet
-from apps.providers import http
-from apps.providers.base import Outcome, OutcomeKind, Sending
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import Outcome, OutcomeKind, Sending
 
 KEEPS_SECONDS = 3600  # that the service keeps it for a device that is off; later it would be too late anyway
 LONGEST_TEXT = 600  # characters, of which each may take four bytes
@@ -35,18 +35,18 @@ def push(notice: Notice, device: Device, sending: Sending) -> Outcome:
         "Topic": (notice.question_id or notice.pk).hex,  # takes the place of what the device has not got yet
     }
     body = web_push.encrypt(_content(notice, quiet), device.public_key, device.secret)
-    request = http.Request(host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), shown="/…")
-    limits = http.Limits(sending.deadline_seconds, 16 * 1024, cut=True, public_ports=devices.PORTS)
+    request = http_client.Request(host, "POST", device.endpoint, headers, body, secrets=(device.endpoint,), shown="/…")
+    limits = http_client.Limits(sending.deadline_seconds, 16 * 1024, cut=True, public_ports=devices.PORTS)
     try:
-        answer = http.send(request, limits, permit=sending.permit)
-    except http.NotSent as error:
+        answer = http_client.send(request, limits, permit=sending.permit)
+    except http_client.NotSent as error:
         return Outcome(OutcomeKind.NOT_SENT, str(error))
-    except http.Lost as error:
+    except http_client.Lost as error:
         return Outcome(OutcomeKind.AMBIGUOUS, str(error))
     return _ended(answer, device)
 
 
-def _ended(answer: http.Answer, device: Device) -> Outcome:
+def _ended(answer: http_client.Answer, device: Device) -> Outcome:
     if answer.ok:
         return Outcome(OutcomeKind.SUCCEEDED, f"{answer.name} took it.", answer.status)
     if answer.status in (404, 410):

@@ -14,7 +14,7 @@ from typing import Any
 from django.utils import timezone
 
 from apps.communications.models import Component, Maintenance
-from apps.communications.updates.public_silence import unknown_to_the_public
+from apps.communications.updates.unannounced_incidents import unknown_to_the_public
 from apps.incidents.health import health_of
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState

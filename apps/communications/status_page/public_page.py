@@ -16,8 +16,8 @@ from django.db.models import Exists, OuterRef, Prefetch, Q
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.visibility import seen_by
 from apps.communications import events, status_words
 from apps.communications.maintenance.calendar import Calendar, calendar_of
@@ -28,9 +28,9 @@ from apps.deployments.models import Environment
 from apps.incidents.models import Affected, Incident
 from apps.incidents.plain_text import plain
 from apps.providers.models import Connection
-from apps.timeline.answers import Missing
+from apps.timeline.audit_log import record
 from apps.timeline.entries import moment
-from apps.timeline.log import record
+from apps.timeline.exceptions import Missing
 from apps.timeline.models import Visibility
 
 MOST_INCIDENTS = 60

@@ -20,8 +20,8 @@ from apps.communications.models import Link
 from apps.communications.permissions import may_tell
 from apps.communications.updates.posting import WHOM
 from apps.incidents.models import Incident
-from apps.timeline.answers import Missing, Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 from apps.timeline.models import Visibility
 
 AUDIENCES = (Visibility.STAKEHOLDER, Visibility.PUBLIC)

@@ -12,7 +12,7 @@ from django.urls import reverse
 from apps.communications import status_words
 from apps.communications.models import Subscription, Update
 from apps.communications.time_words import clock
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 
 def question(subscription: Subscription) -> tuple[str, str]:

@@ -24,12 +24,12 @@ from apps.communications.subscribers.mail_texts import address_of
 from apps.communications.updates.posting import HEARS
 from apps.incidents.states import IncidentState
 from apps.providers import registry
-from apps.providers.base import Outcome, OutcomeKind
-from apps.providers.listening import Reporting
 from apps.providers.models import Connection
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 from apps.timeline.models import Visibility
+from rollback_portal.sdk.capabilities.inbound_events import Reporting
+from rollback_portal.sdk.contract import Outcome, OutcomeKind
 
 REASON = "subscribers:"  # how the reason of such a message begins
 AT_ONCE = 100  # addresses in one message

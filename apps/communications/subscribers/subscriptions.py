@@ -14,11 +14,11 @@ from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 
-from apps.accounts import tries
+from apps.accounts import attempt_counter
 from apps.accounts.models import Organisation, Person
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.rest_api import TooOften
-from apps.accounts.rights import ADMINISTER
 from apps.communications import events
 from apps.communications.models import ChosenPart, Component, Link, StatusPage, Subscription
 from apps.communications.outbox.outbox import put
@@ -27,8 +27,8 @@ from apps.communications.subscribers.mail_texts import address_of, named
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 WITHIN = timedelta(days=1)  # so long an address has to agree
 AGAIN = timedelta(minutes=10)  # who asks once more within them has the mail already
@@ -47,9 +47,9 @@ def mail_of(organisation: Organisation) -> Connection | None:
 def count_from(place: str) -> None:
     """Count one more asking from a network address. Raises TooOften, before anything is kept."""
     key = f"subscribing:{hashlib.sha256(place.encode()).hexdigest()}"
-    if tries.counted(key) >= FROM_ONE_PLACE:
+    if attempt_counter.counted(key) >= FROM_ONE_PLACE:
         raise _too_often(f"{FROM_ONE_PLACE} addresses were entered from here within an hour.")
-    tries.count(key, WINDOW)
+    attempt_counter.count(key, WINDOW)
 
 
 @transaction.atomic

@@ -5,12 +5,12 @@ from __future__ import annotations
 from django import template
 
 from apps.communications.status_words import PHASES
-from apps.communications.updates import public_silence
+from apps.communications.updates import unannounced_incidents
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 
 register = template.Library()
-register.simple_tag(public_silence.asks_about, name="public_knows_nothing")
+register.simple_tag(unannounced_incidents.asks_about, name="public_knows_nothing")
 
 
 @register.simple_tag

@@ -16,17 +16,17 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.lifecycle import Fact
-from apps.approvals.rules.ruling import Ruling, rule_for
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.rules.evaluation import Ruling, rule_for
 from apps.approvals.rules.seats import sentence
 from apps.communications import events
 from apps.communications.models import Update, WaitingUpdate
 from apps.communications.updates.posting import WHOM, hold, put_right, tell
 from apps.incidents.models import Incident
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from apps.timeline.ids import new_id
-from apps.timeline.log import record
 from apps.timeline.models import Visibility
 
 KIND = "message.external"

@@ -20,8 +20,8 @@ from apps.incidents.events import RESOLVED
 from apps.incidents.health import health
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM
 from apps.timeline.models import Event, Visibility
 
 MISSED = timedelta(hours=1)

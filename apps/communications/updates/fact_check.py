@@ -15,7 +15,7 @@ from apps.incidents.page.chart import above, measured
 from apps.incidents.page.situation import share_in_words
 from apps.incidents.states import IncidentState
 from apps.rollbacks.data_loss import get_losses, prefetch_loss_data
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Visibility
 
 NOTHING_LOST = re.compile(

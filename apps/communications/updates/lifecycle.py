@@ -19,8 +19,8 @@ from apps.deployments import validation
 from apps.incidents.models import Incident
 from apps.incidents.plain_text import plain
 from apps.incidents.states import IncidentState
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event, Visibility
 
 TEXT_LIMIT = 4000  # characters

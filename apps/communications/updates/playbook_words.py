@@ -22,7 +22,7 @@ from apps.incidents.states import IncidentState
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.states import AttemptState, StepState
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event, Visibility
 
 MISSED = timedelta(hours=1)

@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
-from apps.accounts.places import place_of
+from apps.accounts.scopes import place_of
 from apps.approvals.models import Question
 from apps.communications import events
 from apps.communications.models import Update
@@ -15,9 +15,9 @@ from apps.incidents.commitments import Pledge
 from apps.incidents.models import Incident
 from apps.incidents.next_step import Promise, Reminder
 from apps.incidents.states import IncidentState
-from apps.timeline.answers import Unacceptable
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event, Visibility
 
 WHOM = {

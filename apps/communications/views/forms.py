@@ -11,9 +11,9 @@ from django import forms
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.parsing.name_lists import addresses_of
 from apps.accounts.pickers.form_fields import PickOne, let_choose
 from apps.accounts.pickers.registry import picker
-from apps.accounts.typed.name_lists import addresses_of
 from apps.approvals.views.rule_forms import Ticks
 from apps.communications.models import Component, Moment, StatusPage
 from apps.communications.outbox.formats import can_be_told, sends_mails
@@ -22,7 +22,7 @@ from apps.incidents.models import Client, Severity
 from apps.incidents.states import IncidentState
 from apps.playbooks.editor.form_fields import ListField
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Visibility
 
 AUDIENCES = (

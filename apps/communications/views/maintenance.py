@@ -12,10 +12,10 @@ from django.utils import timezone
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts.form_posts import blame
+from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
-from apps.accounts.rights import COMMUNICATE
 from apps.accounts.visibility import seen_by
 from apps.approvals.models import Question
 from apps.communications.maintenance import lifecycle
@@ -24,7 +24,7 @@ from apps.communications.models import Component, Maintenance, StatusPage
 from apps.communications.status_page.parts import SHOWN
 from apps.communications.views.maintenance_forms import MaintenanceForm
 from apps.deployments.models import ReleaseWindow
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 
 @require_http_methods(["GET", "POST"])

@@ -10,7 +10,7 @@ from uuid import UUID
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 from apps.communications.maintenance.publishing import Announcement
 from apps.communications.models import Component, Maintenance
 from apps.deployments.models import ReleaseWindow

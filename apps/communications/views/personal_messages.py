@@ -15,18 +15,18 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.sessions import browser_of
 from apps.approvals.views.questions import found_question
 from apps.communications.models import Device, Notice, Way
 from apps.communications.notifications import reachability
-from apps.communications.notifications.trial import send_trial
+from apps.communications.notifications.sample_message import send_trial
 from apps.communications.people import devices, preferences
 from apps.communications.people import messages as personal
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 WAYS = [
     (Way.MAIL.value, "Mail"),

@@ -17,10 +17,10 @@ from django.utils.cache import patch_cache_control
 from django.utils.feedgenerator import Atom1Feed, Rss201rev2Feed, SyndicationFeed
 from django.views.decorators.http import condition, require_GET, require_http_methods
 
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import search_among
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.time_zones import zone_of
 from apps.communications.maintenance.calendar import as_ical
 from apps.communications.status_page import public_page as public

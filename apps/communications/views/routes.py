@@ -10,10 +10,10 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find, search, search_among
-from apps.accounts.rights import ADMINISTER
 from apps.accounts.visibility import seen_by
 from apps.communications.chat import accounts, pagerduty_incidents, role_mentions
 from apps.communications.models import Route, Update
@@ -26,7 +26,7 @@ from apps.communications.views.forms import LoudnessForm, RouteForm
 from apps.incidents.page.situation import strip
 from apps.incidents.views.lookup import inside_incident
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.exceptions import Refused, Unacceptable
 
 SHOWN = 100
 ROUTE = ("name", "connection__name", "service__name", "client__name")

@@ -23,7 +23,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page.situation import strip
 from apps.incidents.streams import public_items
 from apps.incidents.views.lookup import inside_incident
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 from apps.timeline.live import stream
 
 PAGE = "page"  # ?as=page: the stream of the page itself; programs get the timeline as items

@@ -11,10 +11,10 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import csv_answer, find, search
-from apps.accounts.rights import ADMINISTER
 from apps.communications.models import Subscription
 from apps.communications.subscribers import subscriptions
 

@@ -19,7 +19,7 @@ from apps.communications.subscribers import subscriptions
 from apps.communications.subscribers.mail_texts import subscription_of
 from apps.communications.views.forms import AddressForm, PartsForm
 from apps.communications.views.shared_links import told_to_nobody_else
-from apps.timeline.answers import Missing, Refused
+from apps.timeline.exceptions import Missing, Refused
 
 
 @login_not_required

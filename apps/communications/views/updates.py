@@ -17,15 +17,15 @@ from apps.communications.models import WaitingUpdate
 from apps.communications.permissions import may_tell
 from apps.communications.status_page import live
 from apps.communications.subscribers import subscriptions
-from apps.communications.updates import approval, corrections, lifecycle, public_silence
-from apps.communications.updates.ready_texts import ReadyText, ready_text, ready_texts
+from apps.communications.updates import approval, corrections, lifecycle, unannounced_incidents
+from apps.communications.updates.message_templates import ReadyText, ready_text, ready_texts
 from apps.communications.views.forms import PROMISES, CorrectionForm, UpdateForm
 from apps.incidents.models import Incident
 from apps.incidents.page.situation import strip
 from apps.incidents.permissions import sees_inside
 from apps.incidents.streams import OUTSIDE, still
 from apps.incidents.views.lookup import incident_of, inside_incident
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 from apps.timeline.live import stream
 
 
@@ -128,7 +128,7 @@ def edit_update(request: Request, pk: UUID, one: UUID) -> HttpResponse:
 def create_public_silence(request: Request, pk: UUID) -> HttpResponse:
     """Say that an incident is not for the public."""
     found = inside_incident(request, pk)
-    public_silence.keep_from_the_public(found, by=request.person, reason=request.POST.get("reason", ""))
+    unannounced_incidents.keep_from_the_public(found, by=request.person, reason=request.POST.get("reason", ""))
     messages.success(request, "Kept from the public. You can still post a public update later.")
     return redirect(found)
 

@@ -10,7 +10,7 @@ from django.db.models import OuterRef, Prefetch, Q, QuerySet
 from django.db.models.functions import JSONObject
 from django.urls import reverse
 
-from apps.accounts.places import place_of
+from apps.accounts.scopes import place_of
 from apps.accounts.visibility import EVERYTHING, Sight, within
 from apps.deployments.models import (
     Dependency,
@@ -22,7 +22,7 @@ from apps.deployments.models import (
     Pin,
     Service,
 )
-from apps.deployments.production.statement import state
+from apps.deployments.production.live_status import state
 
 BULKY = ("summary", "flags", "migrations", "env_changes", "variables", "losses")  # of a release, and not shown here
 

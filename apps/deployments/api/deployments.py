@@ -8,7 +8,7 @@ from ninja import Query, Router, Status
 from pydantic import ConfigDict, Field
 
 from apps.accounts import rest_api
-from apps.accounts.lists import api as lists
+from apps.accounts.bulk_import import api as lists
 from apps.accounts.requests import Request
 from apps.accounts.visibility import EVERYTHING, Sight, sight_of, within
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS

@@ -8,11 +8,11 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of, within
-from apps.deployments import occupancy
+from apps.deployments import reservations
 from apps.deployments.api.as_json import page_of
 from apps.deployments.lookup import environment_named, place_named, service_named
 from apps.deployments.models import Environment, Occupancy, ReleaseWindow
@@ -56,7 +56,7 @@ def take_environment(request: Request, slug: str, name: str, body: NewOccupancy)
     """409 `in_use` with who has it. Never production."""
     rest_api.require_scope(request, rest_api.WRITE)
     by = rest_api.person_of(request)
-    return _taken(occupancy.take(_environment(request, slug, name), by=by, reason=body.reason, until=body.until))
+    return _taken(reservations.take(_environment(request, slug, name), by=by, reason=body.reason, until=body.until))
 
 
 @router.get("/occupancies", response=dict, summary="Who uses which environment now")
@@ -64,7 +64,7 @@ def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict
     """By the time they are free again."""
     may_somewhere(request.actor, SEE_INTERNAL).or_refuse()
     places = within(Environment.objects.filter(organisation=request.organisation), inside_of(request.actor))
-    used = sorted(occupancy.users_of(places).values(), key=lambda one: one.until)
+    used = sorted(reservations.users_of(places).values(), key=lambda one: one.until)
     return rest_api.page_of_list(request, used, render=_taken)
 
 
@@ -72,7 +72,7 @@ def list_occupancies(request: Request, listing: Query[rest_api.Listing]) -> dict
 def give_environment_back(request: Request, id: str) -> Status:
     """Whoever took it, or an administrator."""
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
-    occupancy.give_back(rest_api.find(Occupancy, request, pk=id), by=rest_api.person_of(request))
+    reservations.give_back(rest_api.find(Occupancy, request, pk=id), by=rest_api.person_of(request))
     return Status(204, None)
 
 
@@ -86,7 +86,7 @@ def ask_for_environment(request: Request, slug: str, name: str, body: Wish) -> S
     """They hear of it by chat and mail. 409 `free` where nobody has it."""
     rest_api.require_scope(request, rest_api.WRITE)
     by = rest_api.person_of(request)
-    return Status(201, _taken(occupancy.ask_for(_environment(request, slug, name), by=by, reason=body.reason)))
+    return Status(201, _taken(reservations.ask_for(_environment(request, slug, name), by=by, reason=body.reason)))
 
 
 @router.get("/release-windows", response=dict, summary="When releases go out, and what went out")

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import Fact
-from apps.deployments.freezes.by_reach import with_reach
+from apps.approvals.requests.lifecycle import Fact
+from apps.deployments.freezes.shared_accounts import with_reach
 from apps.deployments.models import Environment, Freeze
 from apps.deployments.permissions import operates_the_installation
 

@@ -14,8 +14,8 @@ from django.db.models import QuerySet
 from apps.accounts.models import Organisation
 from apps.deployments import events
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import SYSTEM, record
 
 
 def hold(organisation_id: UUID) -> None:

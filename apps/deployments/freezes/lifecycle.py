@@ -10,13 +10,13 @@ from django.db.models import F
 
 from apps.accounts.models import Organisation, Person
 from apps.deployments import events, permissions, validation
-from apps.deployments.freezes.by_reach import hold_what_is_shared
 from apps.deployments.freezes.kill_switch import hold, scope_in_words, switches_of
+from apps.deployments.freezes.shared_accounts import hold_what_is_shared
 from apps.deployments.models import Environment, Freeze, Service
-from apps.timeline.answers import Unacceptable
+from apps.timeline.audit_log import SYSTEM, record
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.ids import new_id
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import SYSTEM, record
 
 STOPS = ("rollbacks", "deployments")
 SCOPES = ("environment", "service", "organisation", "all")

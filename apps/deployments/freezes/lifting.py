@@ -11,26 +11,26 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import FREEZE
 from apps.accounts.permissions import roles_that_may
-from apps.accounts.rights import FREEZE
 from apps.approvals.models import Question
 from apps.approvals.outdated_questions import hold_rules
 from apps.approvals.permissions import may_vote
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.vote_count import consume
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.vote_consumption import consume
+from apps.approvals.rules.evaluation import Own, Ruling, rule_in
 from apps.approvals.rules.matching import Place, Situation, places_of
-from apps.approvals.rules.ruling import Own, Ruling, rule_in
 from apps.approvals.voters.unfilled_seats import refuse_alone
 from apps.approvals.voters.voters import free_seats
 from apps.deployments import events, permissions, validation
-from apps.deployments.freezes.by_reach import hold_what_is_shared
 from apps.deployments.freezes.kill_switch import hold, scope_in_words, set_switches, switches_of
+from apps.deployments.freezes.shared_accounts import hold_what_is_shared
 from apps.deployments.models import Environment, Freeze
 from apps.deployments.production.reach import shared_with, uses_of_production
-from apps.timeline.answers import Refused
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Refused
 from apps.timeline.isolation.row_security import lowered
-from apps.timeline.log import SYSTEM, record
 
 LIFT = "freeze.lift"  # the kind of question that lifts a freeze
 LIFT_EXPIRES_MINUTES = 24 * 60

@@ -15,11 +15,18 @@ from datetime import datetime
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.providers.base import Access, ProviderError
 from apps.providers.connections import credentials
-from apps.providers.hosting import HostedDeployment, HostedDeployments, Hosting, Live, Pinned, TellingBoth
 from apps.providers.models import Connection
 from apps.providers.registry import provider
+from rollback_portal.sdk.capabilities.hosting import (
+    HostedDeployment,
+    HostedDeployments,
+    Hosting,
+    Live,
+    Pinned,
+    TellingBoth,
+)
+from rollback_portal.sdk.contract import Access, ProviderError
 
 PATIENCE_SECONDS = 2.5  # how long a page waits
 REMEMBER_SECONDS = 5.0

@@ -6,9 +6,9 @@ from datetime import timedelta
 from typing import Any
 
 from apps.deployments.models import Environment
-from apps.deployments.production import host_turns
+from apps.deployments.production import poll_schedule
 from apps.deployments.production.host import HostSays, ask_host, ask_what_is_live
-from apps.deployments.production.witnesses import believe_host, newest_served, says_the_same, seen_again
+from apps.deployments.production.live_sync import believe_host, newest_served, says_the_same, seen_again
 from apps.providers.models import Connection
 
 EVERY = timedelta(seconds=10)
@@ -25,11 +25,11 @@ def look(environment: Environment) -> Environment:
 
 def look_due() -> int:
     """Ask about every environment whose time has come; returns about how many. Many workers make one round."""
-    places = host_turns.take("look_at", EVERY)
-    answers = host_turns.ask_for(places, ask_what_is_live)
+    places = poll_schedule.take("look_at", EVERY)
+    answers = poll_schedule.ask_for(places, ask_what_is_live)
     same = {place.pk: said for place, said in answers if said and says_the_same(place, said)}
     seen_again(same)
-    host_turns.keep_each([(place, said) for place, said in answers if said and place.pk not in same], _keep)
+    poll_schedule.keep_each([(place, said) for place, said in answers if said and place.pk not in same], _keep)
     return len(places)
 
 

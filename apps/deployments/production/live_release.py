@@ -12,8 +12,8 @@ from django.utils import timezone
 
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, Pin
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
 
 HOST, ADDRESS, RUN, REGISTRATION = "host", "address", "run", "registration"
 CLOCKS_DIFFER = timedelta(minutes=10)  # a pipeline's clock may be behind: what it released just now is the newest

@@ -15,9 +15,9 @@ from apps.approvals.rules.matching import is_production
 from apps.deployments.connection_roles import ONLY_TELL
 from apps.deployments.environment_kinds import elsewhere
 from apps.deployments.models import Environment, EnvironmentConnection, ProductionPlace
-from apps.providers.connections.acted_on import accounts_of
+from apps.providers.connections.target_accounts import accounts_of
 from apps.providers.models import Connection
-from apps.providers.places.account import Account, any_same
+from rollback_portal.sdk.account_identity.account import Account, any_same
 
 
 @dataclass(frozen=True)

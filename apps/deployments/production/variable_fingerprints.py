@@ -19,11 +19,11 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import host_of
-from apps.providers.base import Access, ProviderError
-from apps.providers.calling import Denied
 from apps.providers.connections import credentials
 from apps.providers.registry import provider
-from apps.providers.variables import Change, Variable, Variables, changes
+from rollback_portal.sdk.api_client import Denied
+from rollback_portal.sdk.capabilities.variables import Change, Variable, Variables, changes
+from rollback_portal.sdk.contract import Access, ProviderError
 
 logger = logging.getLogger(__name__)
 

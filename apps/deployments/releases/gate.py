@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from apps.deployments.freezes.by_reach import releases_held
 from apps.deployments.freezes.kill_switch import scope_in_words
+from apps.deployments.freezes.shared_accounts import releases_held
 from apps.deployments.models import Deployment, Environment, Freeze, Service
 from apps.deployments.plans import has_plan
 from apps.deployments.releases import redeployment

@@ -12,21 +12,21 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import roles_that_may
-from apps.accounts.rights import APPROVE
 from apps.approvals.models import Question
 from apps.approvals.outdated_questions import hold_rules
-from apps.approvals.questions import lifecycle as questions
-from apps.approvals.questions.lifecycle import Fact
-from apps.approvals.rules.ruling import Own, Ruling, rule_for
+from apps.approvals.requests import lifecycle as questions
+from apps.approvals.requests.lifecycle import Fact
+from apps.approvals.rules.evaluation import Own, Ruling, rule_for
 from apps.approvals.voters.unfilled_seats import refuse_alone
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Environment, Pin
 from apps.deployments.production.live_release import open_pin
 from apps.deployments.releases import identity
 from apps.deployments.versions import is_same
-from apps.timeline.answers import Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 
 KIND = "deployment.redeploy"

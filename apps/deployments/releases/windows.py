@@ -13,8 +13,8 @@ from django.utils import timezone
 
 from apps.deployments import events, permissions, validation
 from apps.deployments.models import Deployment, Environment, ReleaseWindow
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 LONGEST = timedelta(days=7)
 FARTHEST = timedelta(days=366)  # before now or ahead; beyond it a year was mistyped

@@ -14,8 +14,8 @@ from apps.deployments.production.host import HostSays, ask_host
 from apps.deployments.targets.fitness import Asked, Judged, judge
 from apps.deployments.targets.suspects import Suspect, suspected_rollout, suspects
 from apps.deployments.versions import spellings
-from apps.timeline.answers import Unacceptable
 from apps.timeline.clock import is_recent
+from apps.timeline.exceptions import Unacceptable
 
 __all__ = ["Suspect", "Target", "known_good", "resolve_target", "suspects"]
 

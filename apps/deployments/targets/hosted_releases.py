@@ -14,10 +14,10 @@ from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import HostSays, ask_host
 from apps.deployments.production.live_release import locked, names_of
-from apps.deployments.production.witnesses import release_of
-from apps.providers.hosting import HostedDeployment
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import record
+from apps.deployments.production.live_sync import release_of
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
 SHOWN = 10
 LATELY = timedelta(days=90)

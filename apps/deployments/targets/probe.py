@@ -6,10 +6,10 @@ from datetime import timedelta
 from functools import partial
 
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import host_turns
+from apps.deployments.production import poll_schedule
 from apps.deployments.production.host import HostSays, ask_host
+from apps.deployments.production.live_sync import believe_host
 from apps.deployments.production.variable_fingerprints import remember_variables
-from apps.deployments.production.witnesses import believe_host
 from apps.deployments.targets.candidates import SHOWN, look_up
 
 EVERY = timedelta(minutes=5)
@@ -32,8 +32,8 @@ def probe_targets(environment: Environment, *, within_seconds: float = PATIENCE_
 def probe_due() -> int:
     """Probe what nobody has probed for five minutes; returns how many environments. Many workers make one round."""
     probed = 0
-    while places := host_turns.take("targets_at", EVERY):
-        host_turns.keep_each(host_turns.ask_for(places, ASK), _keep_all)
+    while places := poll_schedule.take("targets_at", EVERY):
+        poll_schedule.keep_each(poll_schedule.ask_for(places, ASK), _keep_all)
         probed += len(places)
     return probed
 

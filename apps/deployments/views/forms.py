@@ -7,11 +7,11 @@ from typing import Any, cast
 
 from django import forms
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 from apps.accounts.models import Organisation, Person
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.form_fields import LengthField
-from apps.accounts.typed.name_lists import names_of, words_of
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.form_fields import LengthField
+from apps.accounts.parsing.name_lists import names_of, words_of
 from apps.approvals.rules.matching import PRODUCTION
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS
 from apps.deployments import lifecycle, service_description

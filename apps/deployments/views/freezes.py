@@ -15,13 +15,13 @@ from apps.accounts.visibility import sees
 from apps.approvals.models import Question
 from apps.approvals.permissions import may_vote
 from apps.deployments import lifecycle, permissions
-from apps.deployments.freezes.by_reach import with_reach
 from apps.deployments.freezes.held_runs import Held, goes_on_without, held_by, held_in
 from apps.deployments.freezes.kill_switch import scope_in_words
+from apps.deployments.freezes.shared_accounts import with_reach
 from apps.deployments.models import Freeze
 from apps.deployments.views.freeze_forms import FreezeForm, LiftForm
-from apps.timeline.answers import Answer, Unacceptable
 from apps.timeline.clock import database_now
+from apps.timeline.exceptions import Answer, Unacceptable
 
 LIFTED_SHOWN = 20
 

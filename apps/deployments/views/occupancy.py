@@ -10,14 +10,14 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.accounts import rest_api
-from apps.accounts.clock_times import tell_how_taken
+from apps.accounts.local_times import tell_how_taken
 from apps.accounts.requests import Request
-from apps.deployments import occupancy, permissions
+from apps.deployments import permissions, reservations
 from apps.deployments.models import Environment, Occupancy, ReleaseWindow
 from apps.deployments.releases.windows import cancel_window, plan_window, windows_of
 from apps.deployments.views.occupancy_forms import TakeForm, WindowForm
 from apps.providers.views.forms import attempt
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @require_POST
@@ -28,7 +28,7 @@ def take(request: Request, slug: str, name: str) -> HttpResponse:
     form = TakeForm(request.POST)
     if not form.is_valid():
         raise Unacceptable("Say what for and until when. Nothing was changed.", field="until")
-    occupancy.take(environment, by=request.person, **form.cleaned_data)
+    reservations.take(environment, by=request.person, **form.cleaned_data)
     messages.success(request, f"{environment} is yours until then. Give it back when you are done.")
     tell_how_taken(request, form)
     return redirect("deployments:service", slug)
@@ -38,7 +38,7 @@ def take(request: Request, slug: str, name: str) -> HttpResponse:
 def give_back(request: Request, taken_id: UUID) -> HttpResponse:
     """Let others use it."""
     found = rest_api.find(Occupancy.objects.select_related("environment__service"), request, pk=taken_id)
-    occupancy.give_back(found, by=request.person)
+    reservations.give_back(found, by=request.person)
     messages.success(request, f"{found.environment} is free.")
     return redirect("deployments:service", found.environment.service.slug)
 
@@ -46,7 +46,7 @@ def give_back(request: Request, taken_id: UUID) -> HttpResponse:
 @require_POST
 def ask_for(request: Request, slug: str, name: str) -> HttpResponse:
     """Ask whoever uses it."""
-    taken = occupancy.ask_for(
+    taken = reservations.ask_for(
         _environment(request, slug, name), by=request.person, reason=request.POST.get("reason", "")
     )
     messages.success(request, f"{taken.person.name} is asked, by chat and mail.")

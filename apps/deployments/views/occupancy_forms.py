@@ -8,7 +8,7 @@ from typing import Any
 from django import forms
 from django.utils import timezone
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 
 A_WHILE = timedelta(hours=2)
 

@@ -10,14 +10,14 @@ from django.db.models import Prefetch
 from django.utils import timezone
 from django.utils.dateparse import parse_datetime
 
-from apps.accounts.places import place_of
+from apps.accounts.scopes import place_of
 from apps.accounts.visibility import EVERYTHING, Sight, within
-from apps.deployments.freezes.by_reach import SharedHold, shared_holds
+from apps.deployments.freezes.shared_accounts import SharedHold, shared_holds
 from apps.deployments.models import Environment, Freeze, Occupancy, Pin, ReleaseWindow, Service
-from apps.deployments.occupancy import users_of
+from apps.deployments.production.live_status import Statement, state
 from apps.deployments.production.reach import Use, shared_with, uses_of_production
-from apps.deployments.production.statement import Statement, state
 from apps.deployments.production.traffic import Colour, colours
+from apps.deployments.reservations import users_of
 from apps.deployments.targets.candidates import SHOWN, Target, known_good
 from apps.deployments.targets.suspects import changes_of
 

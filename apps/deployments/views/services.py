@@ -11,7 +11,7 @@ from django.shortcuts import get_object_or_404, redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.controls import waiting_about
+from apps.accounts.dual_control import waiting_about
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find, search
@@ -20,7 +20,7 @@ from apps.deployments import lifecycle, permissions, service_description
 from apps.deployments.deployment_list import DEPLOYMENTS
 from apps.deployments.models import Deployment, Environment, Service
 from apps.deployments.overview import in_production, production_of
-from apps.deployments.production import host_watch, remembered_places
+from apps.deployments.production import account_history, host_watch
 from apps.deployments.production.host import ask_host
 from apps.deployments.targets.probe import probe_targets
 from apps.deployments.views.forms import (
@@ -34,7 +34,7 @@ from apps.deployments.views.forms import (
 from apps.deployments.views.occupancy_forms import in_a_while
 from apps.deployments.views.service_page import shown_environments
 from apps.providers.models import Connection
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 SERVICE = ("name", "slug")
 PLACE = ("service__name", "service__slug", "name", "public_url", "live__version")
@@ -157,7 +157,7 @@ def release_place(request: Request, connection_id: UUID) -> HttpResponse:
     permissions.may_describe(request.person).or_refuse()
     require_fresh(request, back=reverse("deployments:services"))
     connection = find(Connection, request, pk=connection_id)
-    released = remembered_places.release_place(connection, by=request.person)
+    released = account_history.release_place(connection, by=request.person)
     waits = [one.sentence for one in waiting_about(connection)]
     messages.success(request, f"“{connection.name}” leads to no production any more." if released else " ".join(waits))
     return redirect("deployments:services")

@@ -8,9 +8,9 @@ from django.http import StreamingHttpResponse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of
 from apps.deployments.models import Service
 from apps.incidents import corrections, lifecycle, streams

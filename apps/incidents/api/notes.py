@@ -9,9 +9,9 @@ from ninja import Field, File, Query, Router, Status
 from ninja.files import UploadedFile
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.incidents import notes
 from apps.incidents.models import Attachment, Incident, Note
 from apps.incidents.views.notes import as_download, files_of

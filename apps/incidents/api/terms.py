@@ -8,10 +8,10 @@ from typing import Any
 from ninja import Field, Query, Router
 
 from apps.accounts import rest_api
-from apps.accounts.lists import api as lists
+from apps.accounts.bulk_import import api as lists
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.deployments.models import Part, Service
 from apps.incidents import terms
 from apps.incidents.affected import mark_affected

@@ -9,7 +9,7 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.approvals.questions.acknowledgements import names_of, open_about
+from apps.approvals.requests.acknowledgements import names_of, open_about
 from apps.deployments.models import Deployment, ReleaseWindow
 from apps.deployments.releases.windows import window_of
 from apps.deployments.targets import candidates

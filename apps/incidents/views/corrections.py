@@ -10,8 +10,8 @@ from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.clock_times import tell_how_taken
 from apps.accounts.form_posts import refuse_into
+from apps.accounts.local_times import tell_how_taken
 from apps.accounts.requests import Request
 from apps.incidents import corrections, lifecycle
 from apps.incidents.models import Incident

@@ -7,11 +7,11 @@ from typing import Any
 from django import forms
 from django.db.models import Q
 
-from apps.accounts.clock_times import ClockField
+from apps.accounts.local_times import ClockField
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import DECLARE
 from apps.accounts.pickers.form_fields import PickOne, PickSeveral, let_choose
 from apps.accounts.pickers.registry import picker
-from apps.accounts.rights import DECLARE
 from apps.deployments.models import Environment, Part
 from apps.incidents import terms
 from apps.incidents.models import Client, Incident, Severity

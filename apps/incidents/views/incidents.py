@@ -10,8 +10,8 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.clock_times import tell_how_taken
 from apps.accounts.form_posts import blame
+from apps.accounts.local_times import tell_how_taken
 from apps.accounts.permissions import rights_of
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import ListPage, leaf, same_address
@@ -40,7 +40,7 @@ from apps.incidents.views.forms import (
 )
 from apps.incidents.views.lookup import incident_of, inside_incident
 from apps.timeline import entries as record_entries
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.live import stream
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from uuid import UUID
 
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.incidents.models import Incident
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 
 def incident_of(request: Request, pk: UUID) -> Incident:

@@ -11,8 +11,8 @@ from django.shortcuts import redirect, render
 from django.utils.http import content_disposition_header
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.clock_times import tell_how_taken
 from apps.accounts.form_posts import blame
+from apps.accounts.local_times import tell_how_taken
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import find
 from apps.incidents import notes
@@ -20,7 +20,7 @@ from apps.incidents.models import Attachment, Note
 from apps.incidents.page.situation import strip
 from apps.incidents.views.forms import CorrectionForm, NoteForm
 from apps.incidents.views.lookup import inside_incident
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 
 

@@ -8,7 +8,7 @@ from django import forms
 from django.db import transaction
 
 from apps.accounts.models import Organisation
-from apps.accounts.typed.form_fields import LengthField
+from apps.accounts.parsing.form_fields import LengthField
 from apps.deployments.views.forms import NamesField
 from apps.incidents import terms
 from apps.incidents.models import Severity

@@ -8,9 +8,9 @@ from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.form_posts import refuse_into
+from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import ADMINISTER, SEE_INTERNAL
 from apps.incidents import terms as words
 from apps.incidents.views.term_forms import ClientsForm, SeveritiesForm
 

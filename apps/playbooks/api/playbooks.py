@@ -29,7 +29,7 @@ from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.publication import Reasons, report_on
 from apps.playbooks.yaml_text.nodes import LARGEST_BYTES
 from apps.playbooks.yaml_text.problems import Invalid
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 
 router = Router(tags=["playbooks"])
 JSON_TYPES = {"application/json", "text/json"}

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from apps.approvals.rules.ruling import Own
+from apps.approvals.rules.evaluation import Own
 from apps.approvals.rules.vocabulary import DATA_LOSS, DESTRUCTIVE, RESTORE
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, ActionStep, Approvals, Definition, HumanStep
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 
 def own_rule(definition: Definition, revision: int, severity: str) -> Own:

@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from apps.deployments.connection_roles import ONLY_READ
 from apps.playbooks.definition.playbook import Definition
-from apps.providers.base import Action, Check, Provider
 from apps.providers.registry import providers
+from rollback_portal.sdk.contract import Action, Check, Provider
 
 T = TypeVar("T")
 

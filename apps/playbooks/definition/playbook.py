@@ -40,7 +40,7 @@ from apps.playbooks.definition.plain_field import (
 )
 from apps.playbooks.definition.vocabulary import InputKind, Kind, OnFailure
 from apps.playbooks.yaml_text.nodes import NOWHERE, Places
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 CONNECTION_ROLES = tuple(ROLES)
 MESSAGE_ROLES = frozenset({"chat", "paging", "mail", "phone", "status"})  # a message never stops a run

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from apps.playbooks.documents.gaps import GAP, WORDS, literal
+from apps.playbooks.documents.placeholders import GAP, WORDS, literal
 from apps.playbooks.documents.topics import NO
 
 Fields = dict[str, Any]

@@ -9,9 +9,9 @@ from typing import Any
 
 from apps.playbooks.documents.blocks import Block, Kind
 from apps.playbooks.documents.facts import fact_in
-from apps.playbooks.documents.gaps import Gaps, literal
 from apps.playbooks.documents.measures import due_in, minutes_in, severity_in, share_in, triggers_in
 from apps.playbooks.documents.people import approvals, contact, roles_in
+from apps.playbooks.documents.placeholders import Gaps, literal
 from apps.playbooks.documents.places import Place, Placed
 from apps.playbooks.documents.steps import text_of
 from apps.playbooks.documents.topics import GO_BACK, MARKUP, NO, SYMBOLS, plain_title

@@ -13,6 +13,7 @@ from typing import Any
 
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.documents.blocks import Block, Kind, blocks_of
+from apps.playbooks.documents.classifier import place_blocks
 from apps.playbooks.documents.frames import Unframed, unframe
 from apps.playbooks.documents.guidance import WHAT, Guidance
 from apps.playbooks.documents.line_report import Entry, Ledger
@@ -20,7 +21,6 @@ from apps.playbooks.documents.passwords import without_secrets
 from apps.playbooks.documents.places import Place, Placed
 from apps.playbooks.documents.printed import origin_of, printed_playbook, printed_slug, written_playbook
 from apps.playbooks.documents.procedures import sections_of
-from apps.playbooks.documents.sorter import place_blocks
 from apps.playbooks.documents.source import Source, Unreadable, read_source
 from apps.playbooks.documents.steps import PERSON, Step, make_step
 from apps.playbooks.documents.topics import GO_BACK, KNOWN, OPTION, Topic, is_general, plain_title

@@ -25,8 +25,8 @@ from apps.playbooks.definition.playbook import (
     Step,
 )
 from apps.playbooks.definition.vocabulary import Way
-from apps.playbooks.documents.gaps import WORDS
 from apps.playbooks.documents.manual_steps import by_hand
+from apps.playbooks.documents.placeholders import WORDS
 from apps.playbooks.file_format.writer import content_hash, document, to_yaml
 
 EVIDENCE = "Write down how you know."

@@ -9,10 +9,10 @@ from typing import Any
 
 from apps.playbooks.documents.blocks import OTHER_WAY, Block, Kind
 from apps.playbooks.documents.commands import Offer, is_command, known, offers
-from apps.playbooks.documents.gaps import literal
+from apps.playbooks.documents.placeholders import literal
 from apps.playbooks.documents.places import Placed
 from apps.playbooks.documents.step_risk import assess
-from apps.playbooks.documents.telling import FORBIDS
+from apps.playbooks.documents.step_segmenter import FORBIDS
 from apps.playbooks.documents.topics import GO_BACK, IF, MARKUP, NO, STEP, SYMBOLS, Topic, plain_title, topic_of
 
 Fields = dict[str, Any]

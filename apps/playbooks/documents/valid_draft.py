@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from apps.playbooks.definition.playbook import Definition
-from apps.playbooks.documents.gaps import literal
+from apps.playbooks.documents.placeholders import literal
 from apps.playbooks.file_format.fields import MOST_ENTRIES
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml

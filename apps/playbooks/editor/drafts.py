@@ -20,7 +20,7 @@ from apps.playbooks.linter.linter import Report, report
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.publication import Reasons, ReasonsMissing
 from apps.playbooks.yaml_text.problems import Invalid, Problem
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 EMPTY = """\
 version: 1

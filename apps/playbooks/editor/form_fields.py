@@ -9,7 +9,7 @@ from typing import Any
 
 from django import forms
 
-from apps.accounts.typed.form_fields import LengthField
+from apps.accounts.parsing.form_fields import LengthField
 from apps.playbooks.definition.conditions import FACTS, VALUED, Condition
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.form_shapes import Shape

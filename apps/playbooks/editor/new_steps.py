@@ -10,7 +10,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.playbooks.definition.catalogue import installed
 from apps.playbooks.shipped import shipped
 from apps.playbooks.yaml_text import reader
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 WITHOUT_CONNECTION: dict[str, tuple[str, dict[str, Any]]] = {
     "human": (

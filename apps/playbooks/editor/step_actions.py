@@ -13,7 +13,7 @@ from apps.playbooks.editor.new_steps import new_step
 from apps.playbooks.editor.sections import digest_of
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text import reader
-from apps.timeline.answers import Missing, Refused
+from apps.timeline.exceptions import Missing, Refused
 
 MOVES = {"up": -1, "down": 1}
 

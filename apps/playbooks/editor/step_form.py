@@ -17,8 +17,8 @@ from apps.playbooks.editor.labels import REACTIONS
 from apps.playbooks.editor.section_form import GrownForm
 from apps.playbooks.file_format.fields import LONGEST_NAME
 from apps.playbooks.file_format.parse_steps import LONGEST_STEP_SECONDS
-from apps.providers.base import Parameter
 from apps.providers.views.forms import field_of
+from rollback_portal.sdk.contract import Parameter
 
 PREFIX = "with-"
 # What few steps need.

@@ -9,8 +9,8 @@ from difflib import get_close_matches
 from enum import StrEnum
 from typing import Any, TypeVar
 
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.durations import length_in
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.durations import length_in
 from apps.playbooks.definition import placeholders
 from apps.playbooks.yaml_text.nodes import Node
 from apps.playbooks.yaml_text.problems import Problem

@@ -11,8 +11,8 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.accounts.typed import Unreadable
-from apps.accounts.typed.moments import moment_of
+from apps.accounts.parsing import Unreadable
+from apps.accounts.parsing.datetimes import moment_of
 from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.fields import LONGEST_TEXT

@@ -24,7 +24,7 @@ from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.file_format import parse_approvals
 from apps.playbooks.file_format.fields import LONGEST_TEXT, MOST_PARAMETERS, Fields, Reading, text_of
 from apps.playbooks.yaml_text.nodes import Node
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 USE = re.compile(r"([a-z_]{1,40})\.([a-z][a-z0-9_]{0,59})")
 KINDS = ("use", "check", "human")

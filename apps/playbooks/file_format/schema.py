@@ -24,7 +24,7 @@ from apps.playbooks.file_format.fields import LONGEST_NAME, LONGEST_TEXT, MOST_E
 from apps.playbooks.file_format.parse_approvals import LONGEST_WAIT_MINUTES
 from apps.playbooks.file_format.parse_people import LATEST_MINUTES, LONGEST_ITEM, WHENS
 from apps.playbooks.file_format.parse_steps import LONGEST_STEP_SECONDS
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 Schema = dict[str, Any]
 NAME: Schema = {"type": ["string", "integer"], "minLength": 1, "maxLength": LONGEST_NAME}

@@ -28,7 +28,7 @@ from apps.playbooks.definition.playbook import (
 )
 from apps.playbooks.definition.vocabulary import DataLoss, InputKind, OnFailure, Way
 from apps.playbooks.yaml_text import writer
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 Document = dict[str, Any]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from apps.accounts.rights import APPROVE, DEEDS
+from apps.accounts.permission_codes import APPROVE, DEEDS
 from apps.approvals.rules.matching import PRODUCTION, Place, Situation
 from apps.approvals.rules.seats import listed, seats
 from apps.approvals.voters.unfilled_seats import unfilled

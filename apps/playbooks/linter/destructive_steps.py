@@ -11,8 +11,8 @@ from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from apps.playbooks.definition.vocabulary import Kind
 from apps.playbooks.linter.approvals import free_severities
 from apps.playbooks.linter.findings import Finding, warning
-from apps.providers.base import Risk
-from apps.providers.declaring import Reversibility
+from rollback_portal.sdk.contract import Risk
+from rollback_portal.sdk.declarations import Reversibility
 
 SAVES = re.compile(
     r"back[ _-]?up|snapshot|safety|cop(?:y|ies)|restore[ _]point|export|dump|keep|preserve", re.IGNORECASE

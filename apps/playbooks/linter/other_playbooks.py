@@ -23,7 +23,7 @@ from apps.playbooks.definition.vocabulary import Reach
 from apps.playbooks.linter.approvals import items_of
 from apps.playbooks.linter.findings import Finding, warning
 from apps.playbooks.matrix.matrix import overlap
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 DUTIES = {
     "the incident review": re.compile(r"\b(?:post-?\s?mortem|incident review|retrospective)\b", re.IGNORECASE),

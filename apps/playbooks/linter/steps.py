@@ -12,7 +12,7 @@ from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from apps.playbooks.definition.vocabulary import OnFailure
 from apps.playbooks.linter.approvals import items_of
 from apps.playbooks.linter.findings import Finding, error, warning
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 WILDCARDS = "*?%. "
 

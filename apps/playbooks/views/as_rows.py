@@ -24,7 +24,7 @@ from apps.playbooks.file_format.difference import Difference
 from apps.playbooks.file_format.writer import step_document
 from apps.playbooks.linter.findings import ERROR
 from apps.playbooks.linter.times import longest_seconds, usual_seconds
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 
 def rows_of(definition: Definition, names: Mapping[str, str] | None = None) -> list[dict[str, Any]]:

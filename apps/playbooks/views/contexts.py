@@ -21,7 +21,7 @@ from apps.playbooks.file_format.difference import difference
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.review import asked_for_changes, needs_review, open_about
 from apps.playbooks.views import as_rows
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 LIVE = {
     "hx-trigger": "input changed delay:400ms",

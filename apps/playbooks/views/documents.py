@@ -21,7 +21,7 @@ from apps.playbooks.editor.forms import CorrectionForm, DocumentForm
 from apps.playbooks.library import MARKDOWN, YAML, markdown_of
 from apps.playbooks.models import Document, Revision
 from apps.playbooks.views.document_rows import rows_of
-from apps.timeline.answers import Refused, Unacceptable
+from apps.timeline.exceptions import Refused, Unacceptable
 
 
 @require_GET

@@ -21,7 +21,7 @@ from apps.playbooks.file_format.schema import json_schema
 from apps.playbooks.models import Playbook, Revision, Unsaved
 from apps.playbooks.review import open_about
 from apps.playbooks.views import contexts
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 DRAFT = "saved as a draft"
 WORDS = ("name", "slug", "published__content")

@@ -17,7 +17,7 @@ from apps.playbooks.linter.linter import Report
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import contexts
 from apps.playbooks.views.playbooks import ROWS, saved
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 @require_GET

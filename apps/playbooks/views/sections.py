@@ -18,7 +18,7 @@ from apps.playbooks.editor.sections import Part
 from apps.playbooks.models import Playbook, Unsaved
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text.problems import Problem
-from apps.timeline.answers import Missing, Refused
+from apps.timeline.exceptions import Missing, Refused
 
 ROWS = Playbook.objects.select_related("organisation", "published")
 

@@ -21,7 +21,7 @@ from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook, Unsaved
 from apps.playbooks.views import contexts
 from apps.playbooks.yaml_text import reader
-from apps.timeline.answers import Missing, Refused
+from apps.timeline.exceptions import Missing, Refused
 
 ROWS = Playbook.objects.select_related("organisation", "published")
 

@@ -14,11 +14,11 @@ from pydantic import Field
 from apps.accounts import rest_api
 from apps.accounts.requests import Request
 from apps.providers import permissions, registry
-from apps.providers.answers import CheckResult
 from apps.providers.api.declared import Providers, provider_as_json
 from apps.providers.connections import ask_check, lifecycle, webhooks
 from apps.providers.connections.changes import remarks_in
 from apps.providers.models import Connection
+from rollback_portal.sdk.results import CheckResult
 
 router = Router(tags=["connections"])
 

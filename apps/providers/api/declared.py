@@ -8,8 +8,8 @@ from typing import Any
 from ninja import Schema
 from pydantic import Field
 
-from apps.providers import declaring
-from apps.providers.base import Provider
+from rollback_portal.sdk import declarations
+from rollback_portal.sdk.contract import Provider
 
 
 class FieldAnswer(Schema):
@@ -85,7 +85,7 @@ def provider_as_json(provider: Provider) -> dict[str, Any]:
     }
 
 
-def _field_as_json(field: declaring.Field) -> dict[str, Any]:
+def _field_as_json(field: declarations.Field) -> dict[str, Any]:
     return {
         "name": field.name,
         "label": field.label,
@@ -96,7 +96,7 @@ def _field_as_json(field: declaring.Field) -> dict[str, Any]:
     }
 
 
-def _action_as_json(action: declaring.Action) -> dict[str, Any]:
+def _action_as_json(action: declarations.Action) -> dict[str, Any]:
     return {
         "name": action.name,
         "title": action.title,
@@ -110,7 +110,7 @@ def _action_as_json(action: declaring.Action) -> dict[str, Any]:
     }
 
 
-def _check_as_json(check: declaring.Check) -> dict[str, Any]:
+def _check_as_json(check: declarations.Check) -> dict[str, Any]:
     return {
         "name": check.name,
         "title": check.title,
@@ -120,7 +120,7 @@ def _check_as_json(check: declaring.Check) -> dict[str, Any]:
     }
 
 
-def _parameters_as_json(parameters: Iterable[declaring.Parameter]) -> dict[str, Any]:
+def _parameters_as_json(parameters: Iterable[declarations.Parameter]) -> dict[str, Any]:
     return {
         one.name: {
             "title": one.title, "kind": one.kind, "required": one.required, "help": one.help,

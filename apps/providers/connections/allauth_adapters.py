@@ -16,18 +16,18 @@ from allauth.mfa.models import Authenticator
 from allauth.socialaccount.providers.oauth2.client import OAuth2Error
 
 from apps.accounts.sign_in import single_sign_on
-from apps.providers import http
-from apps.providers.base import ProviderError
 from apps.providers.connections import credentials
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import ProviderError
 
-LIMITS = http.Limits(total_seconds=10, max_bytes=262_144)
+LIMITS = http_client.Limits(total_seconds=10, max_bytes=262_144)
 SEALED_FOR = "second factor"
 
 
 class Answered:
     """An answer with the few names that allauth reads of one."""
 
-    def __init__(self, answer: http.Answer) -> None:
+    def __init__(self, answer: http_client.Answer) -> None:
         self.status_code, self.headers, self.content = answer.status, answer.headers, answer.body
         self.json, self._name = answer.json, answer.name
 
@@ -73,9 +73,9 @@ class Session:
 
     def _send(self, method: str, url: str, headers: dict[str, str], body: bytes = b"") -> Answered:
         hidden = (single_sign_on.service().client_secret,)
-        request = http.Request("The sign-in service", method, url, headers, body, hidden, shown="sign-in")
+        request = http_client.Request("The sign-in service", method, url, headers, body, hidden, shown="sign-in")
         try:
-            return Answered(http.send(request, LIMITS))
+            return Answered(http_client.send(request, LIMITS))
         except ProviderError as error:
             raise OAuth2Error(str(error)) from error
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from urllib.parse import urlsplit
 
-from apps.providers import http
-from apps.providers.base import ProviderError
 from apps.timeline.anchors import webhooks
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.contract import ProviderError
 
-LIMITS = http.Limits(total_seconds=10, max_bytes=65536, cut=True)
+LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, cut=True)
 
 
 def hand_on_anchors() -> int:
@@ -23,7 +23,9 @@ def _post(url: str, line: bytes) -> None:
     secrets = tuple(word for word in (parts.path, parts.query) if len(word) > 1)
     headers = {"Content-Type": "application/json"}
     try:
-        answer = http.send(http.Request(name, "POST", url, headers, line, secrets, shown="anchor"), LIMITS)
+        answer = http_client.send(
+            http_client.Request(name, "POST", url, headers, line, secrets, shown="anchor"), LIMITS
+        )
     except ProviderError as error:
         raise webhooks.NotTaken(str(error)) from None
     if not answer.ok:

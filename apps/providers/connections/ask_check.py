@@ -8,14 +8,14 @@ from typing import Any
 from django.db import transaction
 
 from apps.providers import events, permissions
-from apps.providers.base import Call, CheckResult, Provider
 from apps.providers.connections import credentials, validate
+from apps.providers.connections.allowed_queries import why_not_asked
 from apps.providers.connections.credentials import access
-from apps.providers.connections.published_questions import why_not_asked
-from apps.providers.examining import unreadable
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
+from rollback_portal.sdk.check_support import unreadable
+from rollback_portal.sdk.contract import Call, CheckResult, Provider
 
 LONGEST_QUESTION = 500
 

@@ -15,8 +15,8 @@ from cryptography.fernet import Fernet, InvalidToken, MultiFernet
 from django.conf import settings
 from django.utils.crypto import salted_hmac
 
-from apps.providers.base import Access
 from apps.providers.models import Connection
+from rollback_portal.sdk.contract import Access
 
 NEWEST, OLDER, LOST = "newest", "older", "lost"  # which key opens a sealed text; `lost`: none that there is
 

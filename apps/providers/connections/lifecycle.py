@@ -10,13 +10,13 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.providers import events, permissions
-from apps.providers.base import Access, Finding, Provider, ProviderError
 from apps.providers.connections import validate
 from apps.providers.connections.changes import around_a_change
 from apps.providers.connections.credentials import KeysMissing, SealBroken, access, context_of, seal
 from apps.providers.models import Connection
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
+from rollback_portal.sdk.contract import Access, Finding, Provider, ProviderError
 
 
 @transaction.atomic

@@ -11,12 +11,12 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 
 from apps.accounts.models import Organisation
-from apps.providers import outbound
-from apps.providers.base import Access, Provider
-from apps.providers.declaring import Field
 from apps.providers.registry import UnknownProvider
 from apps.providers.registry import provider as provider_called
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Access, Provider
+from rollback_portal.sdk.declarations import Field
+from rollback_portal.sdk.network import egress_policy
 
 LONGEST_VALUE = 10_000  # characters; the longest credential in use is a JSON key file of about 2 500
 LONGEST_NAME = 120
@@ -53,8 +53,8 @@ def checked_base_url(base_url: str, schemes: Sequence[str] = ("https", "http")) 
     if "://" not in base_url and "https" not in schemes:
         base_url = f"{schemes[0]}://{base_url}"  # a mail server or a database is mostly known by its bare name
     try:
-        outbound.check_address(base_url, schemes=schemes)
-    except outbound.AddressRefused as refused:
+        egress_policy.check_address(base_url, schemes=schemes)
+    except egress_policy.AddressRefused as refused:
         raise Unacceptable(str(refused), code="address_not_allowed", field="base_url")
     if "?" in base_url:
         raise Unacceptable("Address not allowed: leave out the part from “?” on.", field="base_url")
@@ -128,8 +128,8 @@ def _refuse_no_email(field: Field, value: str, where: str) -> None:
 def _refuse_no_url(field: Field, value: str, where: str) -> None:
     """An address that is entered as a setting may be called as well, so it passes the same guard as any other."""
     try:
-        outbound.check_address(value)
-    except outbound.AddressRefused as refused:
+        egress_policy.check_address(value)
+    except egress_policy.AddressRefused as refused:
         raise Unacceptable(str(refused), code="address_not_allowed", field=where) from None
 
 

@@ -23,14 +23,14 @@ from django.db import transaction
 from django.dispatch import Signal
 from django.urls import reverse
 
-from apps.accounts import rest_api, tries
+from apps.accounts import attempt_counter, rest_api
 from apps.accounts.rest_api import TooOften
 from apps.providers import events, registry
 from apps.providers.connections import credentials
-from apps.providers.hooks import WEBHOOK_SECRET, Hook
 from apps.providers.models import Connection, Receipt
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.ids import new_id
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET, Hook
 
 logger = logging.getLogger(__name__)
 
@@ -104,7 +104,7 @@ def _count(connection: Connection) -> None:
     """Count one delivery of this minute, in Postgres; one connection that floods us holds up no other."""
     now = time.time()
     key = f"deliveries:{connection.pk}:{int(now // WINDOW_SECONDS)}"
-    deliveries = tries.count(key, timedelta(seconds=2 * WINDOW_SECONDS))
+    deliveries = attempt_counter.count(key, timedelta(seconds=2 * WINDOW_SECONDS))
     if deliveries > DELIVERIES_PER_WINDOW:
         wait = WINDOW_SECONDS - int(now) % WINDOW_SECONDS
         raise TooOften(

@@ -26,7 +26,7 @@ from .messages import Malformed, Request, Response, answer, page
 from .routing import Routes
 
 if TYPE_CHECKING:
-    from .front import Front
+    from .asgi import Front
 
 ROUTES = Routes()
 

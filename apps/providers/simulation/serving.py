@@ -8,7 +8,7 @@ from pathlib import Path
 
 import uvicorn
 
-from .front import Front
+from .asgi import Front
 from .registry import simulators
 from .storage import Storage
 from .websocket import Link

@@ -4,7 +4,7 @@ from html import escape
 
 from ..simulation.index import document
 from ..simulation.world import World
-from .reality import Visit, link_opens, visit
+from .visitor_state import Visit, link_opens, visit
 
 SHOWN_LINKS = 9
 REFRESH_SECONDS = 3

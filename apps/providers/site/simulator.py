@@ -22,7 +22,7 @@ from ..simulation.organisations import MOTION_MAVERICKS, ORGANISATIONS
 from ..simulation.routing import Routes
 from ..simulation.world import Refusal, Simulator, State, World, habits
 from . import pages
-from .reality import Visit, link_opens, visit
+from .visitor_state import Visit, link_opens, visit
 
 ROUTES = Routes()
 Answering = Callable[..., Response]  # world, request, visit and the names in the path

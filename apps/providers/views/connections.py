@@ -17,11 +17,11 @@ from apps.accounts.requests import Request
 from apps.accounts.rest_api import search
 from apps.accounts.visibility import seen_by
 from apps.providers import permissions, registry
-from apps.providers.base import Provider
 from apps.providers.connections import lifecycle, webhooks
 from apps.providers.connections.changes import remarks_in
 from apps.providers.models import Connection
 from apps.providers.views.forms import ChangedConnectionForm, ConnectionForm, ExaminationForm, ReplacementForm, forms_of
+from rollback_portal.sdk.contract import Provider
 
 USE = ("environment__service__name", "environment__name", "role")
 

@@ -11,13 +11,13 @@ from django import forms
 from apps.accounts.form_posts import blame
 from apps.accounts.models import Organisation, Person
 from apps.providers import registry
-from apps.providers.answers import CheckResult
-from apps.providers.base import Provider
 from apps.providers.connections import credentials, lifecycle
 from apps.providers.connections.ask_check import examine
-from apps.providers.declaring import Check, Field, Parameter
 from apps.providers.models import Connection
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
+from rollback_portal.sdk.contract import Provider
+from rollback_portal.sdk.declarations import Check, Field, Parameter
+from rollback_portal.sdk.results import CheckResult
 
 T = TypeVar("T")
 

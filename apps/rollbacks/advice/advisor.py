@@ -10,8 +10,8 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.approvals.questions.lifecycle import role_names
-from apps.approvals.rules.ruling import Ruling
+from apps.approvals.requests.lifecycle import role_names
+from apps.approvals.rules.evaluation import Ruling
 from apps.approvals.rules.seats import sentence
 from apps.approvals.rules.vocabulary import DATA_LOSS
 from apps.deployments.connection_roles import ROLES

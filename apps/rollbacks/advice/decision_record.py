@@ -13,8 +13,8 @@ from apps.rollbacks import events
 from apps.rollbacks.advice.advisor import Advised
 from apps.rollbacks.advice.ranking import Option, option_of
 from apps.rollbacks.permissions import may_propose
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 from apps.timeline.models import Event
 
 LONGEST_REASON = 1000

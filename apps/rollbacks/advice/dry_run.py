@@ -26,10 +26,9 @@ from apps.playbooks.definition.playbook import Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.library import definition_of
 from apps.playbooks.models import Revision
-from apps.providers.base import Observation, Seen
+from apps.providers.connections.allowed_queries import why_not_asked
 from apps.providers.connections.ask_check import record_question
 from apps.providers.connections.credentials import KeysMissing, SealBroken
-from apps.providers.connections.published_questions import why_not_asked
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
@@ -38,8 +37,9 @@ from apps.rollbacks.planning.wording import by_whom, plan_row
 from apps.rollbacks.progress.steps import called_by_version
 from apps.rollbacks.proposals import checked
 from apps.rollbacks.verification.provider_checks import is_by_provider
-from apps.timeline.answers import Missing, Unacceptable
+from apps.timeline.exceptions import Missing, Unacceptable
 from apps.timeline.ids import new_id
+from rollback_portal.sdk.contract import Observation, Seen
 
 SHOWN = 20
 

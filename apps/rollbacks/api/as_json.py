@@ -28,7 +28,7 @@ from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning import schema_fit
 from apps.rollbacks.planning.wording import airlocks
 from apps.rollbacks.progress.ahead import ahead
-from apps.rollbacks.progress.left_on import what_is_on
+from apps.rollbacks.progress.pending_cleanup import what_is_on
 from apps.rollbacks.progress.stages import as_json as stage_as_json
 from apps.rollbacks.progress.steps import support_of
 from apps.rollbacks.verification import row_counts

@@ -9,9 +9,9 @@ from django.http import HttpResponse
 from ninja import Field, Query, Router, Status
 
 from apps.accounts import rest_api
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may, may_somewhere
 from apps.accounts.requests import Request
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of, within
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.deployments.production import host_watch
@@ -24,8 +24,8 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import offered_backups
 from apps.rollbacks.states import RollbackState
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
 from apps.timeline.entries import moment
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 
 router = Router(tags=["rollbacks"])
 TOLD = (  # what the JSON of a rollback reads besides it

@@ -18,7 +18,7 @@ from apps.rollbacks.interventions.diagnosis import Line, Reading
 from apps.rollbacks.interventions.options import Choice, choices_of, needs_decision
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import new_credentials
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 router = Router(tags=["rollbacks"])
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from apps.deployments.connection_roles import ONLY_TELL
 from apps.rollbacks.engine.decisions import AskPerson, Decision, Prove, PutBack, Send
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.planning.approved_plan import CredentialsReplaced
 from apps.rollbacks.planning.production_reach import FREE
 from apps.rollbacks.planning.replaced_credentials import new_credentials

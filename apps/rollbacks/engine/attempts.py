@@ -17,25 +17,25 @@ from uuid import UUID
 from django.conf import settings
 from django.db import DatabaseError, InterfaceError, OperationalError, connection
 
-from apps.providers.base import Call, Observation, Outcome, OutcomeKind, Risk, Seen
 from apps.rollbacks import events
 from apps.rollbacks.engine.running_call import Permission, followed
 from apps.rollbacks.engine.scheduler import backoff
 from apps.rollbacks.lease import spool
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.held_run import HeldRun
 from apps.rollbacks.lease.lease import LeaseLost
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.lease.optimistic_writes import CLOCKS_APART
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, idempotency_key, request_digest, sending
 from apps.rollbacks.planning.provider_state import judge
 from apps.rollbacks.states import AttemptState, StepState
 from apps.rollbacks.transitions import move_attempt, move_step
+from apps.timeline.audit.batch import insert, update
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.log import SYSTEM, record
-from apps.timeline.record.batch import insert, update
+from rollback_portal.sdk.contract import Call, Observation, Outcome, OutcomeKind, Risk, Seen
 
 
 def why_not_now(held: HeldRun, position: int, part: str, journal: Journal) -> str:

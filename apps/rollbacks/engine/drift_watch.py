@@ -9,8 +9,7 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.db import transaction
 from django.db.models.functions import Now
 
-from apps.accounts import tries
-from apps.providers.base import IdempotencyClass, Observation, ProviderError, Seen
+from apps.accounts import attempt_counter
 from apps.providers.connections.credentials import KeysMissing, SealBroken
 from apps.rollbacks import events
 from apps.rollbacks.engine import run_end
@@ -18,8 +17,9 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep, sending, steps_of
 from apps.rollbacks.states import EFFECTIVE, FINAL
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event
+from rollback_portal.sdk.contract import IdempotencyClass, Observation, ProviderError, Seen
 
 logger = logging.getLogger(__name__)
 
@@ -35,7 +35,7 @@ def watch_finished() -> int:
     """
     ended = Rollback.objects.filter(state__in=sorted(FINAL), finished_at__gt=Now() - WATCHED_FOR)
     rows = ended.filter(first_call_at__isnull=False).last_there().select_related(*RELATED)
-    return sum(_watch(one) for one in rows if tries.is_first(f"finished-run:{one.pk}", LOOKED_AT_EVERY))
+    return sum(_watch(one) for one in rows if attempt_counter.is_first(f"finished-run:{one.pk}", LOOKED_AT_EVERY))
 
 
 def _watch(rollback: Rollback) -> int:

@@ -16,16 +16,15 @@ from uuid import UUID
 from django.conf import settings
 from django.db import DatabaseError, DataError, connection
 
-from apps.providers.base import ProviderError
 from apps.providers.connections.credentials import SealBroken
 from apps.rollbacks.engine import (
+    admission,
     approved_credentials,
     attempts,
     reconciler,
     run_end,
     step_approvals,
     step_start,
-    turn,
     undo,
     verifier,
 )
@@ -49,15 +48,16 @@ from apps.rollbacks.engine.decisions import (
 )
 from apps.rollbacks.engine.scheduler import decide, go_on_without
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.held_run import HeldRun
 from apps.rollbacks.lease.lease import Heartbeat, Lease, LeaseLost, acquire, fenced, release
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.lease.optimistic_writes import LookAgain
 from apps.rollbacks.models import Attempt
 from apps.rollbacks.states import OPEN, RollbackState
 from apps.rollbacks.verification import row_counts
-from apps.timeline.answers import Refused
 from apps.timeline.clock import database_now
 from apps.timeline.database_errors import log_database_error
+from apps.timeline.exceptions import Refused
+from rollback_portal.sdk.contract import ProviderError
 
 logger = logging.getLogger(__name__)
 
@@ -154,7 +154,7 @@ def _one_thing(held: HeldRun) -> None:
     now = held.look()
     run = held.rollback
     if run.state == RollbackState.QUEUED and not run.cancel_requested:
-        if not turn.take(held):
+        if not admission.take(held):
             raise Stop(TURN_SECONDS)
         if not run.pause_requested:
             step_start.begin_run(held)

@@ -12,19 +12,19 @@ from datetime import datetime, timedelta
 
 from django.conf import settings
 
-from apps.providers.base import Action, IdempotencyClass, Observation, Seen
 from apps.rollbacks import events
 from apps.rollbacks.engine.attempts import REFUSAL, note_first_call, observe
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.held_run import HeldRun
 from apps.rollbacks.lease.lease import is_proved_dead
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.planning.wording import in_words
 from apps.rollbacks.states import OPEN, AttemptState
 from apps.rollbacks.transitions import move_attempt
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk.contract import Action, IdempotencyClass, Observation, Seen
 
 UNREADABLE_FOR = timedelta(minutes=5)
 

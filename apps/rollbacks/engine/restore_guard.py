@@ -24,7 +24,7 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Ground, Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.anchors import writer
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
 

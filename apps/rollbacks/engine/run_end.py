@@ -12,13 +12,13 @@ from apps.rollbacks.changes import describe_failure, get_changes, summarize
 from apps.rollbacks.effects import standing_of
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.frozen_elsewhere import held_steps
 from apps.rollbacks.states import EFFECTIVE, FINAL, RollbackState, StepState
 from apps.rollbacks.transitions import move, move_step
-from apps.rollbacks.verification import after_the_run
-from apps.timeline.log import SYSTEM, record
+from apps.rollbacks.verification import follow_up_checks
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.models import Event
 
 
@@ -124,7 +124,7 @@ def _close_steps(held: HeldRun) -> None:
 def _succeeded(run: Rollback) -> None:
     record(events.SUCCEEDED, run, by=SYSTEM, incident=run.incident_id, title=title(run))
     follow_up(run)
-    after_the_run.open_stages(run, json.loads(bytes(run.plan.canonical)).get("verification", []))
+    follow_up_checks.open_stages(run, json.loads(bytes(run.plan.canonical)).get("verification", []))
     if run.kind == "rollback":
         incidents.monitor(run.incident, by=SYSTEM)
 

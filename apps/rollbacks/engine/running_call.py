@@ -15,12 +15,12 @@ from django.conf import settings
 from django.db.models import Q
 
 from apps.deployments.models import FreezeSwitch
-from apps.providers.base import Course
 from apps.rollbacks import events
-from apps.rollbacks.lease.held_run import HeldRun
 from apps.rollbacks.lease.lease import Heartbeat, Lease, fenced
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM, record
+from apps.timeline.audit_log import SYSTEM, record
+from rollback_portal.sdk.contract import Course
 
 LINES_SHOWN = 3
 

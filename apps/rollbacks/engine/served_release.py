@@ -6,7 +6,7 @@ from apps.deployments import lifecycle
 from apps.deployments.events import WENT_LIVE
 from apps.deployments.models import Deployment
 from apps.rollbacks.models import Rollback
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 
 

@@ -11,12 +11,12 @@ from django.db import connection, transaction
 from django.urls import reverse
 
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
-from apps.approvals.questions.lifecycle import Fact
+from apps.approvals.requests import lifecycle
+from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
 from apps.rollbacks.effects import ranges, standing_of
 from apps.rollbacks.engine import run_end
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import kind_of
@@ -24,10 +24,10 @@ from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.planning.wording import by_whom, detail, is_final, losses_of, sentence
 from apps.rollbacks.states import ACTIVE, Agreement, RollbackState, StepState
 from apps.rollbacks.step_questions import OVER
-from apps.timeline.answers import Refused
+from apps.timeline.audit.batch import update
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
-from apps.timeline.record.batch import update
+from apps.timeline.exceptions import Refused
 
 REFUSED = frozenset({"rejected", "expired", "void"})
 

@@ -7,12 +7,12 @@ from apps.rollbacks import events
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.engine.decisions import Begin
 from apps.rollbacks.engine.scheduler import decide
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import move, move_step
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
 
 
 def begin_run(held: HeldRun) -> None:

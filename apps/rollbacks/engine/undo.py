@@ -6,18 +6,18 @@ from collections.abc import Mapping
 from datetime import timedelta
 
 from apps.deployments.models import Deployment
-from apps.providers.base import Call, Proof, Verification
 from apps.rollbacks import events
 from apps.rollbacks.engine import run_end, served_release
 from apps.rollbacks.engine.verifier import LOOK_AGAIN_SECONDS, at_public_address, together
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, sending
 from apps.rollbacks.planning.wording import by_whom, sentence
 from apps.rollbacks.states import EFFECTIVE
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
+from rollback_portal.sdk.contract import Call, Proof, Verification
 
 LEAST_SECONDS = 60.0  # what takes effect at once gets so long as well
 

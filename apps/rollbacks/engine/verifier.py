@@ -8,22 +8,22 @@ from typing import Any
 
 from apps.checks.served_version import serves
 from apps.deployments.models import Deployment
-from apps.providers.base import Proof, Verification
 from apps.rollbacks import events
 from apps.rollbacks.engine import served_release
 from apps.rollbacks.engine.step_start import begin_next
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, sending
 from apps.rollbacks.planning.wording import in_words
 from apps.rollbacks.states import StepState
 from apps.rollbacks.transitions import move_step
 from apps.rollbacks.verification import earlier_errors, hold_time, measured_window, provider_checks, row_counts
+from apps.timeline.audit.batch import update
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.clock import database_now
-from apps.timeline.log import SYSTEM, record
-from apps.timeline.record.batch import update
+from rollback_portal.sdk.contract import Proof, Verification
 
 LOOK_AGAIN_SECONDS = 1.5
 HOLDS = {Proof.SATISFIED: True, Proof.NOT_YET: None, Proof.VIOLATED: False}

@@ -14,7 +14,6 @@ from django.core.exceptions import ObjectDoesNotExist
 from django.utils import timezone
 
 from apps.providers import registry
-from apps.providers.base import CheckResult, Observation, Seen
 from apps.providers.connections.credentials import KeysMissing, SealBroken
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import PlannedStep, sending, steps_of
@@ -23,6 +22,7 @@ from apps.rollbacks.progress.steps import in_versions, proofs_of
 from apps.rollbacks.verification import earlier_errors
 from apps.rollbacks.verification.measured_window import changed_at
 from apps.rollbacks.verification.provider_checks import examine, is_by_provider
+from rollback_portal.sdk.contract import CheckResult, Observation, Seen
 
 T = TypeVar("T")
 ANSWER_WITHIN_SECONDS = 5.0

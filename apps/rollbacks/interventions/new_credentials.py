@@ -11,7 +11,7 @@ from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import new_credentials
 from apps.rollbacks.states import RollbackState, StepState
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
 
 RIGHT = "The new credentials are right."
 

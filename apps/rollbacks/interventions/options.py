@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from apps.accounts.models import Person, RoleHolding
-from apps.accounts.rights import OPERATE
-from apps.approvals.questions.lifecycle import role_names
+from apps.accounts.permission_codes import OPERATE
+from apps.approvals.requests.lifecycle import role_names
 from apps.approvals.rules.seats import approvers, sentence
 from apps.providers import registry
 from apps.rollbacks import permissions
@@ -22,7 +22,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approval_rules import WHO_DECIDES, as_at_the_start, one_more, roles_that_operate, rule_now
 from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.planning.replaced_credentials import NewCredentials, new_credentials
-from apps.rollbacks.progress.left_on import is_past, marked, what_is_on, what_it_must_turn_off
+from apps.rollbacks.progress.pending_cleanup import is_past, marked, what_is_on, what_it_must_turn_off
 from apps.rollbacks.states import FINAL, UNDER_WAY
 from apps.rollbacks.step_questions import ADOPT, RETRY, SKIP
 

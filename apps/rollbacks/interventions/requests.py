@@ -12,10 +12,10 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
-from apps.accounts.rights import OPERATE
+from apps.accounts.permission_codes import OPERATE
 from apps.approvals.models import Question
-from apps.approvals.questions import lifecycle
-from apps.approvals.rules.ruling import Ruling
+from apps.approvals.requests import lifecycle
+from apps.approvals.rules.evaluation import Ruling
 from apps.approvals.voters.unfilled_seats import refuse_alone
 from apps.rollbacks import events, step_questions
 from apps.rollbacks.interventions import new_credentials, results, resume_point
@@ -25,12 +25,12 @@ from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import as_at_the_start, one_more, rule_about
 from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.planning.wording import sentence
-from apps.rollbacks.progress.left_on import is_past
+from apps.rollbacks.progress.pending_cleanup import is_past
 from apps.rollbacks.states import FINAL, OPEN, Agreement, AttemptState, RollbackState, StepState
 from apps.rollbacks.step_questions import ADOPT, RETRY, SKIP
 from apps.rollbacks.transitions import move_step
-from apps.timeline.answers import Refused, Unacceptable
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused, Unacceptable
 
 SECOND_PERSON = "give a second person a role that may decide."
 

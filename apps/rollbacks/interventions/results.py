@@ -8,20 +8,20 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import Fact
+from apps.approvals.requests.lifecycle import Fact
 from apps.rollbacks import events, wake
 from apps.rollbacks.lifecycle import lock, lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.planning.wording import sentence
-from apps.rollbacks.progress.left_on import what_it_must_turn_off
+from apps.rollbacks.progress.pending_cleanup import what_it_must_turn_off
 from apps.rollbacks.progress.steps import in_versions
 from apps.rollbacks.states import EFFECTIVE, OPEN, Agreement, RollbackState, StepState
 from apps.rollbacks.step_questions import OVER
 from apps.rollbacks.transitions import move, move_step
-from apps.timeline.answers import Refused
+from apps.timeline.audit_log import record
 from apps.timeline.clock import database_now
-from apps.timeline.log import record
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 
 ASKED = (events.SKIP_ASKED.name, events.ADOPTION_ASKED.name, events.REPEAT_ASKED.name)

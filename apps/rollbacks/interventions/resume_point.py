@@ -16,10 +16,10 @@ from apps.rollbacks import events
 from apps.rollbacks.interventions.results import STUCK, allow_attempts, go_on, was_refused, what_goes_back
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.progress.left_on import On, turning_off, what_is_on
+from apps.rollbacks.progress.pending_cleanup import On, turning_off, what_is_on
 from apps.rollbacks.states import RollbackState
-from apps.timeline.answers import Refused
-from apps.timeline.log import record
+from apps.timeline.audit_log import record
+from apps.timeline.exceptions import Refused
 
 
 def step_in_question(rollback: Rollback, steps: Sequence[Step], on: Sequence[On]) -> Step | None:

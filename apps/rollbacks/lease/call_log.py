@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from apps.providers import http
 from apps.rollbacks.models import LogLine, Rollback
-from apps.timeline.record.batch import insert
+from apps.timeline.audit.batch import insert
+from rollback_portal.sdk import http_client
 
 Line = tuple[datetime, str, str]
 MARKS = ("→", "←", "✕")
@@ -28,7 +28,7 @@ class Journal:
     @contextmanager
     def listening(self) -> Iterator[Callable[[str], None]]:
         """Collect every exchange with the outside in the block."""
-        with http.listening(self.note):
+        with http_client.listening(self.note):
             yield self.note
 
     def write(self, rollback: Rollback, position: int, numbers: Iterator[int]) -> None:

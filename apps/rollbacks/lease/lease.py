@@ -27,9 +27,9 @@ from django.db.models.functions import Now
 
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE
+from apps.timeline.audit.batch import committed_together
 from apps.timeline.clock import clock_timestamp, standing_at
 from apps.timeline.database_errors import log_database_error
-from apps.timeline.record.batch import committed_together
 
 logger = logging.getLogger(__name__)
 

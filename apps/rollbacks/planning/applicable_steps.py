@@ -11,7 +11,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition.conditions import CONNECTED, FACTS
 from apps.playbooks.definition.playbook import ActionStep, Definition, HumanStep, Step
 from apps.rollbacks.planning.wording import is_final
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 ABOUT_CONNECTIONS = {fact: fact.removeprefix(CONNECTED) for fact in FACTS if fact.startswith(CONNECTED)}
 

@@ -8,13 +8,13 @@ from dataclasses import replace
 from typing import Any
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import APPROVE, OPERATE
 from apps.accounts.permissions import roles_that_may
-from apps.accounts.rights import APPROVE, OPERATE
 from apps.approvals.models import Question, Rule
 from apps.approvals.outdated_questions import deciding, hold_rules
-from apps.approvals.questions import answerable, lifecycle
+from apps.approvals.requests import answerable, lifecycle
+from apps.approvals.rules.evaluation import Own, Ruling, rule_in, rules_in
 from apps.approvals.rules.matching import Situation, places_of
-from apps.approvals.rules.ruling import Own, Ruling, rule_in, rules_in
 from apps.approvals.rules.seats import seats
 from apps.approvals.rules.vocabulary import OF_THE_INCIDENT
 from apps.deployments.models import Environment
@@ -28,7 +28,7 @@ from apps.rollbacks.planning.applicable_steps import TakenBack, facts_of, narrow
 from apps.rollbacks.planning.production_reach import changes, roles_in_production, will_change
 from apps.rollbacks.planning.wording import is_final, losses_of
 from apps.rollbacks.states import RollbackState
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 DUE_MINUTES = 5
 

@@ -14,13 +14,13 @@ from django.utils import timezone
 
 from apps.playbooks.definition.placeholders import substitute
 from apps.providers import registry
-from apps.providers.base import Access, Action, Call, Provider, Risk, Sending
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks.models import Attempt, Rollback
 from apps.rollbacks.planning.production_reach import SWITCHES
 from apps.rollbacks.states import WITHOUT_EFFECT
 from apps.timeline.isolation.foreign_keys import OrganisationRow
+from rollback_portal.sdk.contract import Access, Action, Call, Provider, Risk, Sending
 
 CALLS = "calls"  # the parameter of a message that says whom it calls
 _callers: list[Callable[[Any, str], Sequence[str]]] = []

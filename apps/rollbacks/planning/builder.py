@@ -16,8 +16,8 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.approvals.rules.evaluation import Ruling, rule_in, somebody_must
 from apps.approvals.rules.matching import Situation, places_of
-from apps.approvals.rules.ruling import Ruling, rule_in, somebody_must
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import affected
 from apps.incidents.models import Incident
@@ -25,8 +25,7 @@ from apps.playbooks.definition.approval_rule import impacts_of_steps, own_rule
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.inputs import meant
 from apps.playbooks.models import Revision
-from apps.providers.base import Observation, Risk
-from apps.providers.connections.published_questions import why_not_asked
+from apps.providers.connections.allowed_queries import why_not_asked
 from apps.rollbacks.planning import applicable_steps
 from apps.rollbacks.planning.applicable_steps import LeftOut, TakenBack, taken_back
 from apps.rollbacks.planning.approval_rules import name_people
@@ -38,7 +37,8 @@ from apps.rollbacks.planning.schema_fit import Fit, Migrated, Verdict, database_
 from apps.rollbacks.planning.steps import filled, plan_stages, plan_step
 from apps.rollbacks.planning.target_check import refuse_gone, warnings_about
 from apps.rollbacks.planning.wording import losses_of
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Observation, Risk
 
 FORMAT = 1
 

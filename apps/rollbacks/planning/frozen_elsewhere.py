@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from apps.deployments.freezes.by_reach import SharedHold, holds_in
+from apps.deployments.freezes.shared_accounts import SharedHold, holds_in
 from apps.deployments.models import FreezeSwitch
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import steps_of

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from apps.deployments.models import Environment
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.providers import registry
-from apps.providers.backups import Backup, Backups
-from apps.providers.base import ProviderError
 from apps.providers.connections import credentials
 from apps.providers.connections.credentials import KeysMissing, SealBroken
+from rollback_portal.sdk.capabilities.backups import Backup, Backups
+from rollback_portal.sdk.contract import ProviderError
 
 
 def offered(environment: Environment, definition: Definition) -> dict[str, list[Backup]]:

@@ -12,8 +12,8 @@ from apps.deployments.models import Environment
 from apps.deployments.production.reach import reached_by
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.playbook import ActionStep, Definition
-from apps.providers.base import Risk
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
+from rollback_portal.sdk.contract import Risk
 
 SWITCHES = frozenset({"flags_off", "flags_on"})  # safe to do, and yet customers see something else then
 FREE = "http"  # the provider whose requests can change anything, in whatever role it is connected

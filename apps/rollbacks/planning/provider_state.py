@@ -11,7 +11,7 @@ from typing import Any
 
 from django.db import connections
 
-from apps.providers.base import (
+from rollback_portal.sdk.contract import (
     Access,
     Action,
     Airlock,

@@ -8,7 +8,7 @@ from apps.deployments.models import Environment
 from apps.playbooks.definition.placeholders import names_in_value
 from apps.playbooks.definition.playbook import CheckStep, Definition, Step
 from apps.rollbacks.planning.applicable_steps import LeftOut
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 
 def skip_url_checks(definition: Definition, environment: Environment) -> tuple[Definition, list[LeftOut]]:

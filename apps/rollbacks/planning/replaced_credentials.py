@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import may
-from apps.accounts.rights import APPROVE
 from apps.approvals.rules.seats import listed
 from apps.providers import events
 from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import steps_of
-from apps.timeline.answers import Answer, no
+from apps.timeline.exceptions import Answer, no
 from apps.timeline.models import Event
 
 

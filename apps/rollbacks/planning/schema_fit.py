@@ -18,7 +18,7 @@ from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import installed
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.definition.vocabulary import Kind, OnFailure
-from apps.playbooks.documents.gaps import literal
+from apps.playbooks.documents.placeholders import literal
 
 ADDITIVE = "additive"
 

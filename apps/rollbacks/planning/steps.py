@@ -13,13 +13,14 @@ from apps.deployments.models import Environment
 from apps.deployments.validation import PUBLIC_PORTS
 from apps.playbooks.definition.placeholders import Unfilled, substitute
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, GateStep, HumanStep, Stage, Step
-from apps.providers import outbound, registry
-from apps.providers.base import Call, Provider, Risk
+from apps.providers import registry
 from apps.providers.connections import credentials
 from apps.providers.models import Connection
 from apps.rollbacks.planning.error_limit import HOLDS_SECONDS
 from apps.rollbacks.planning.provider_state import Reading
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Call, Provider, Risk
+from rollback_portal.sdk.network import egress_policy
 
 CHECK_USUAL_SECONDS = 10
 
@@ -87,8 +88,8 @@ def _looked_at(step: CheckStep, values: Mapping[str, Any], position: int) -> dic
 
 def _refuse_address(url: str, position: int) -> None:
     try:
-        outbound.check_address(url, public_ports=PUBLIC_PORTS)
-    except outbound.AddressRefused as refused:
+        egress_policy.check_address(url, public_ports=PUBLIC_PORTS)
+    except egress_policy.AddressRefused as refused:
         raise Unacceptable(f"Step {position}: {refused}", code="address_not_allowed", field="playbook") from None
 
 

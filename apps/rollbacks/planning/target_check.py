@@ -10,9 +10,9 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.production.host import ask_host
-from apps.deployments.production.statement import state
+from apps.deployments.production.live_status import state
 from apps.deployments.targets import candidates
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
 
 SOON = timedelta(days=7)  # a target that is deleted within this time is no place to stay
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from apps.rollbacks.environment_queue import ahead_of, only_watches
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.progress.forecast import healthy_at
-from apps.rollbacks.turns import ahead_of, only_watches
 
 
 @dataclass(frozen=True)

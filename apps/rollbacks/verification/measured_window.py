@@ -10,11 +10,11 @@ import math
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 
-from apps.providers.base import Access, Call, CheckResult
-from apps.providers.examining import unreadable
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.states import StepState
+from rollback_portal.sdk.check_support import unreadable
+from rollback_portal.sdk.contract import Access, Call, CheckResult
 
 NEWEST = "points"  # the unit of what is told of the newest build within the window, however long that takes to come
 SLACK = timedelta(seconds=2)

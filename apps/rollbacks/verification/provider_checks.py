@@ -8,9 +8,9 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.providers.base import Access, CheckResult, Proof, Verification
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.verification import measured_window, row_counts
+from rollback_portal.sdk.contract import Access, CheckResult, Proof, Verification
 
 EXAMINE_AGAIN_SECONDS = 5.0
 LONGEST_EXAMINE_AGAIN_SECONDS = 30.0

@@ -1,7 +1,7 @@
 """Counts rows right before a run changes anything, so that missing ones can be found afterwards.
 
-What the bad release itself has deleted shows only against the time before it: see `kept_counts`. Where nothing was
-counted then, the check says so, and nobody's work counts as done by it.
+What the bad release itself has deleted shows only against the time before it: see `row_count_baselines`. Where nothing
+was counted then, the check says so, and nobody's work counts as done by it.
 
 A database that cannot be counted does not hold up the run; a person compares the rows later.
 """
@@ -15,18 +15,18 @@ from typing import Any
 
 from django.core.exceptions import ObjectDoesNotExist
 
-from apps.providers.base import CheckResult
 from apps.providers.connections.credentials import KeysMissing, SealBroken
-from apps.providers.examining import unreadable
 from apps.rollbacks import events
 from apps.rollbacks.lease.call_log import Journal
-from apps.rollbacks.lease.held_run import HeldRun
+from apps.rollbacks.lease.leased_run import HeldRun
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approved_plan import PlannedStep
-from apps.rollbacks.verification import kept_counts
-from apps.rollbacks.verification.kept_counts import Counted
-from apps.timeline.log import SYSTEM, record
-from apps.timeline.record.batch import update
+from apps.rollbacks.verification import row_count_baselines
+from apps.rollbacks.verification.row_count_baselines import Counted
+from apps.timeline.audit.batch import update
+from apps.timeline.audit_log import SYSTEM, record
+from rollback_portal.sdk.check_support import unreadable
+from rollback_portal.sdk.contract import CheckResult
 
 COUNT_SECONDS = 30
 
@@ -47,7 +47,7 @@ def _asked(held: HeldRun, planned: PlannedStep, journal: Journal) -> tuple[Check
         with journal.listening():
             access = held.access(planned)
             told = planned.provider.examine(access, planned.question)
-            earlier = kept_counts.before_release(held.rollback, planned, access)
+            earlier = row_count_baselines.before_release(held.rollback, planned, access)
     except ObjectDoesNotExist:
         told = unreadable("The connection that counts is gone.")
     except (SealBroken, KeysMissing) as broken:

@@ -16,13 +16,13 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.reauthentication import require_fresh
 from apps.accounts.requests import Request
 from apps.accounts.sign_in.password_with_form import take_password
-from apps.approvals.questions.lifecycle import Stale
+from apps.approvals.requests.lifecycle import Stale
 from apps.incidents.page.situation import strip
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Plan, Rollback
 from apps.rollbacks.planning.difference import difference
-from apps.rollbacks.views.reader import found, own_page
-from apps.timeline.answers import Unacceptable
+from apps.rollbacks.views.viewer_context import found, own_page
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.live import stream
 
 

@@ -15,7 +15,7 @@ from apps.playbooks.library import newest_draft
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.contexts import around
 from apps.rollbacks.advice import dry_run
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 
 @require_GET

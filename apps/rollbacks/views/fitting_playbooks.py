@@ -17,7 +17,7 @@ from apps.playbooks.definition.drill_dates import runs_in
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.library import offered, read, usual_first
 from apps.playbooks.models import Playbook
-from apps.timeline.answers import Missing
+from apps.timeline.exceptions import Missing
 
 Fitting = list[tuple[Playbook, Definition]]
 

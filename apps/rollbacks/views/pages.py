@@ -9,10 +9,10 @@ from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_somewhere
 from apps.accounts.requests import Request
 from apps.accounts.rest_api import leaf, tell_taken
-from apps.accounts.rights import SEE_INTERNAL
 from apps.accounts.visibility import inside_of, within
 from apps.incidents import streams
 from apps.rollbacks.api.as_json import log_file, log_row, logged, whole_log
@@ -20,7 +20,7 @@ from apps.rollbacks.engine.worker import workers_alive
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views import run_page
 from apps.rollbacks.views.forms import FilterForm
-from apps.rollbacks.views.reader import found, found_alone, own_deeds, own_page
+from apps.rollbacks.views.viewer_context import found, found_alone, own_deeds, own_page
 from apps.timeline.live import stream
 
 

@@ -14,10 +14,10 @@ from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.accounts.requests import Request
 from apps.approvals.models import Question
-from apps.approvals.questions.lifecycle import role_names
-from apps.approvals.questions.reminders import unreached
+from apps.approvals.requests.lifecycle import role_names
+from apps.approvals.requests.reminders import unreached
 from apps.approvals.rules.seats import seats, sentence
-from apps.deployments import occupancy
+from apps.deployments import reservations
 from apps.deployments.models import Environment, Occupancy
 from apps.deployments.production import host_watch
 from apps.deployments.releases.windows import window_of
@@ -38,7 +38,7 @@ from apps.rollbacks.planning.schema_fit import Migrated, Verdict, migrated_since
 from apps.rollbacks.progress.ahead import ahead
 from apps.rollbacks.states import FINAL
 from apps.rollbacks.views.fitting_playbooks import PlaybookForm, fitting, unfit
-from apps.timeline.answers import Missing, Refused, Unacceptable
+from apps.timeline.exceptions import Missing, Refused, Unacceptable
 
 
 @require_http_methods(["GET", "POST"])
@@ -209,7 +209,7 @@ def _in_the_way(definition: Definition, incident: Incident, request: Request) ->
     words = {word for step in definition.steps for word in step.name.casefold().split()}
     places = Environment.objects.visible_to(request.person).filter(service_id=incident.service_id)
     needed = [one for one in places if one.pk == incident.environment_id or {one.name, one.kind} & words]
-    return [one for one in occupancy.users_of(needed).values() if one.person_id != request.person.pk]
+    return [one for one in reservations.users_of(needed).values() if one.person_id != request.person.pk]
 
 
 def _other(incident: Incident) -> Rollback | None:

@@ -32,7 +32,7 @@ from apps.rollbacks.planning import schema_fit, wording
 from apps.rollbacks.planning.frozen_elsewhere import held_steps
 from apps.rollbacks.progress.ahead import ahead
 from apps.rollbacks.progress.forecast import healthy_at, held_by, takes, target_at, waiting_step
-from apps.rollbacks.progress.left_on import marked, what_is_on
+from apps.rollbacks.progress.pending_cleanup import marked, what_is_on
 from apps.rollbacks.progress.stages import stages_of
 from apps.rollbacks.progress.steps import in_versions, rows_of, served
 from apps.rollbacks.progress.timeline import of_run

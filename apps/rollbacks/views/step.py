@@ -26,10 +26,10 @@ from apps.rollbacks.interventions.resume_point import goes_back_next, waits_for_
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.approved_plan import steps_of
 from apps.rollbacks.planning.replaced_credentials import new_credentials
-from apps.rollbacks.progress.left_on import marked, what_is_on
+from apps.rollbacks.progress.pending_cleanup import marked, what_is_on
 from apps.rollbacks.progress.steps import in_versions, lamps_of, support_of
-from apps.rollbacks.views.reader import cancel_dialog, deeds_of, found
-from apps.timeline.answers import Missing, Unacceptable
+from apps.rollbacks.views.viewer_context import cancel_dialog, deeds_of, found
+from apps.timeline.exceptions import Missing, Unacceptable
 
 CHOICES = {"look", "retry", "adoption", "skip", "compensation", "cancellation"}
 

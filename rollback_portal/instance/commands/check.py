@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from rollback_portal.instance import children
 from rollback_portal.instance.commands.test import NOT_OURS
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 from rollback_portal.instance.terminal import say
 
 # The settings want addresses and secrets; nothing is connected to.

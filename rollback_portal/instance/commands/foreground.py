@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from types import FrameType
 
 from rollback_portal.instance import processes
-from rollback_portal.instance.places import ROOT
+from rollback_portal.instance.data_dir import ROOT
 
 PASSED_ON = (signal.SIGTERM, signal.SIGHUP)
 

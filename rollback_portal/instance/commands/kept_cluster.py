@@ -12,9 +12,9 @@ from pathlib import Path
 from rollback_portal.instance import children, environment, preparation, privileges
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance.children import Child
+from rollback_portal.instance.data_dir import ROOT, Places
 from rollback_portal.instance.databases.servers import Servers, remove_sockets
 from rollback_portal.instance.environment import Door
-from rollback_portal.instance.places import ROOT, Places
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import Trouble, step
 

@@ -7,10 +7,10 @@ from pathlib import Path
 from rollback_portal.instance import children, environment, kind, ports, preparation, processes, readiness
 from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance.commands.options import Options
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import given_servers, servers
 from rollback_portal.instance.databases.servers import Servers
 from rollback_portal.instance.environment import Door
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import Stopped, Trouble, give_up, say, step, telling_shortages
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from rollback_portal.distribution import called, usual_data
 from rollback_portal.instance import kind
-from rollback_portal.instance.places import MARK, Places
+from rollback_portal.instance.data_dir import MARK, Places
 
 
 @dataclass(frozen=True)

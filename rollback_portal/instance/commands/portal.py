@@ -14,9 +14,9 @@ from rollback_portal.instance import keys as secret_keys
 from rollback_portal.instance.commands import management_commands
 from rollback_portal.instance.commands.foreground import foreground
 from rollback_portal.instance.commands.options import data_directory
+from rollback_portal.instance.data_dir import MARK, ROOT, InUse, Places
 from rollback_portal.instance.databases import given_servers, servers
 from rollback_portal.instance.databases.servers import Servers
-from rollback_portal.instance.places import MARK, ROOT, InUse, Places
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import Stopped, Trouble, give_up, telling_shortages
 

@@ -11,10 +11,10 @@ from rollback_portal.instance import children, environment, processes
 from rollback_portal.instance.commands import kept_cluster
 from rollback_portal.instance.commands.browser import chromium
 from rollback_portal.instance.commands.foreground import foreground
+from rollback_portal.instance.data_dir import MARK, ROOT, InUse, Places
 from rollback_portal.instance.databases import servers
 from rollback_portal.instance.databases.servers import Servers
 from rollback_portal.instance.environment import Door
-from rollback_portal.instance.places import MARK, ROOT, InUse, Places
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import Stopped, Trouble, give_up
 

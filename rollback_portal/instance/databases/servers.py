@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from rollback_portal.instance import children, environment, ownership, preparation, privileges, programs
+from rollback_portal.instance.data_dir import Places
 from rollback_portal.instance.databases import postgres, valkey
-from rollback_portal.instance.places import Places
 from rollback_portal.instance.privileges import Runner
 from rollback_portal.instance.supervisor import Supervisor
 

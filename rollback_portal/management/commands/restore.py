@@ -13,13 +13,13 @@ from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError
 from django.db import connection
 
-from apps.accounts.management.refusing import agreed
+from apps.accounts.management.errors import agreed
 from apps.accounts.models import Organisation, Person
 from apps.accounts.people import erasure
 from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import hold_as_copy
-from apps.timeline.answers import Refused
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Refused
 from apps.timeline.models import Event
 from rollback_portal import backup
 from rollback_portal.database_version import require_supported_version

@@ -6,7 +6,7 @@ import pytest
 
 from apps.playbooks import document_import, lifecycle
 from apps.playbooks.models import Document, Revision
-from apps.timeline.answers import Forbidden, Refused, Unacceptable
+from apps.timeline.exceptions import Forbidden, Refused, Unacceptable
 from tests.playbooks.conftest import browser, program
 
 TEXT = b"""# Shop rollback

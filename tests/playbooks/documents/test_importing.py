@@ -12,7 +12,7 @@ from apps.playbooks.documents.import_document import Imported, import_document
 from apps.playbooks.documents.line_report import Became
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_yaml
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 from tests.playbooks.examples import SMALLEST
 from tests.playbooks.seeds import SEEDS
 

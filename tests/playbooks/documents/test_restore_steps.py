@@ -14,7 +14,7 @@ from apps.playbooks.documents.import_document import import_document
 from apps.playbooks.documents.restore_commands import is_read_only, is_restore_command, logical_lines
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.file_format.writer import to_yaml
-from apps.providers.base import Risk
+from rollback_portal.sdk.contract import Risk
 
 RESTORES = [
     'psql "$DATABASE_URL" < /srv/nightly/shop.sql',

@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from apps.providers import kubernetes
-from apps.providers.base import Access, Call, Outcome, OutcomeKind, Proof, Seen, Sending, Verification
-from apps.providers.kubernetes import rollout, workloads
-from apps.providers.kubernetes.provider import Kubernetes
+from apps.providers.adapters import kubernetes
+from apps.providers.adapters.kubernetes import rollout, workloads
+from apps.providers.adapters.kubernetes.provider import Kubernetes
 from rollback_portal.instance.terminal import Trouble
+from rollback_portal.sdk.contract import Access, Call, Outcome, OutcomeKind, Proof, Seen, Sending, Verification
 from tests.instance.watching import eventually
 from tests.providers.cluster.control_plane import Cluster
 from tests.providers.cluster.kubelet import MERGE, Kubelet

@@ -20,8 +20,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from apps.providers import kubernetes
-from apps.providers.kubernetes import manifests
+from apps.providers.adapters import kubernetes
+from apps.providers.adapters.kubernetes import manifests
 from rollback_portal.instance import programs
 from tests.free_ports import a_free_port
 from tests.instance.watching import eventually

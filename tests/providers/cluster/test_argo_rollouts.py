@@ -9,7 +9,7 @@ import hashlib
 from dataclasses import replace
 from typing import Any
 
-from apps.providers.base import Call, OutcomeKind, Proof, Seen
+from rollback_portal.sdk.contract import Call, OutcomeKind, Proof, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop, workload
 from tests.providers.cluster.kubelet import MERGE
 

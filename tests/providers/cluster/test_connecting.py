@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from apps.providers.base import Access
-from apps.providers.kinds.reachable_places import Place
-from apps.providers.kubernetes import protocol
+from apps.providers.adapters.kubernetes import client
+from rollback_portal.sdk.capabilities.discovery import Place
+from rollback_portal.sdk.contract import Access
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 
 DOOR = """
@@ -63,7 +63,7 @@ def test_within_the_cluster_nothing_has_to_be_entered(
     host, _, port = shop.cluster.address.removeprefix("https://").partition(":")
     (tmp_path / "token").write_text(shop.access.credentials["token"])
     (tmp_path / "ca.crt").write_text(shop.cluster.authority)
-    monkeypatch.setattr(protocol, "POD_FILES", tmp_path)
+    monkeypatch.setattr(client, "POD_FILES", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", host)
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", port)
     monkeypatch.delenv("OUTBOUND_ALLOW")  # the cluster's own address is open for this alone

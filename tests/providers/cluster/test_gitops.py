@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import OutcomeKind, Seen
+from rollback_portal.sdk.contract import OutcomeKind, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 
 RECONCILE = "kustomize.toolkit.fluxcd.io/reconcile"

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers import kubernetes
-from apps.providers.base import OutcomeKind, Seen
+from apps.providers.adapters import kubernetes
+from rollback_portal.sdk.contract import OutcomeKind, Seen
 from tests.providers.cluster.conftest import Shop
 
 CHART = {

@@ -11,12 +11,12 @@ import pytest
 from apps.deployments import lifecycle
 from apps.deployments.production import host_watch
 from apps.deployments.targets import hosted_releases
-from apps.providers.base import Call, OutcomeKind
-from apps.providers.kubernetes import helm as helm_adapter
+from apps.providers.adapters.kubernetes import helm as helm_adapter
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import Call, OutcomeKind
 from tests.providers.cluster.conftest import Shop
 from tests.providers.cluster.test_helm import helm, released
 from tests.providers.factories import ConnectionFactory

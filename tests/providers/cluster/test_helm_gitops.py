@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.base import OutcomeKind, Seen
-from apps.timeline.answers import Unacceptable
+from apps.timeline.exceptions import Unacceptable
+from rollback_portal.sdk.contract import OutcomeKind, Seen
 from tests.providers.cluster.conftest import README, Shop
 from tests.providers.cluster.control_plane import Cluster
 from tests.providers.cluster.test_helm import released, told

@@ -10,7 +10,7 @@ from apps.deployments import lifecycle
 from apps.deployments.production import host_watch
 from apps.deployments.targets import hosted_releases
 from apps.playbooks.shipped import FOLDER
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 from tests.providers.conftest import Serve
 from tests.providers.factories import ConnectionFactory

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from apps.providers.base import OutcomeKind, Seen
+from rollback_portal.sdk.contract import OutcomeKind, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 
 

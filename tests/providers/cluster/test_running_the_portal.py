@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from rollback_portal.instance.places import ROOT
-from tests.house.sources import document
+from rollback_portal.instance.data_dir import ROOT
+from tests.conventions.sources import document
 from tests.instance.watching import eventually
 from tests.providers.cluster.control_plane import Cluster
 

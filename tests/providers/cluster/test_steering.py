@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 
-from apps.providers.base import Call, OutcomeKind, Seen
+from rollback_portal.sdk.contract import Call, OutcomeKind, Seen
 from tests.providers.cluster.conftest import BAD, GOOD, Shop
 
 

@@ -20,8 +20,8 @@ from apps.incidents.page.situation import suspects_of, way_back
 from apps.playbooks.shipped import FOLDER
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
-from apps.timeline.answers import Unacceptable
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.exceptions import Unacceptable
 from apps.timeline.models import Event
 from tests.accounts.conftest import sign_in
 from tests.instance.watching import eventually

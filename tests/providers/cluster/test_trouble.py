@@ -7,7 +7,7 @@ from urllib.error import HTTPError
 
 import pytest
 
-from apps.providers.base import OutcomeKind, Proof, ProviderError, Seen
+from rollback_portal.sdk.contract import OutcomeKind, Proof, ProviderError, Seen
 from tests.free_ports import a_free_port
 from tests.instance.watching import eventually
 from tests.providers.cluster.conftest import BAD, GOOD, Shop

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 from unittest.mock import patch
 
-from apps.providers import http
+from rollback_portal.sdk import http_client
 
 
 @dataclass(frozen=True)
@@ -25,12 +25,12 @@ class Exchange:
 @contextmanager
 def recorded(exchanges: list[Exchange]) -> Iterator[None]:
     """Add every exchange of the block to the list; what goes out is what goes out without it."""
-    send = http.send
+    send = http_client.send
 
-    def keeping(request: http.Request, *given: Any, **more: Any) -> http.Answer:
+    def keeping(request: http_client.Request, *given: Any, **more: Any) -> http_client.Answer:
         answer = send(request, *given, **more)
         exchanges.append(Exchange(request.method, request.url, request.body, answer.status, answer.body))
         return answer
 
-    with patch.object(http, "send", keeping):
+    with patch.object(http_client, "send", keeping):
         yield

@@ -16,9 +16,9 @@ from urllib.parse import unquote, urlsplit
 
 import yaml
 
-from apps.providers.base import Access, Sending
 from apps.providers.registry import provider
 from apps.providers.simulation import Simulators, run
+from rollback_portal.sdk.contract import Access, Sending
 from tests.providers.cast import ASKS, PREPARED, USES
 from tests.providers.interfaces.excerpt import HERE, IN_WORDS, Shape, merged, operation, said_in
 from tests.providers.interfaces.recording import Exchange, recorded

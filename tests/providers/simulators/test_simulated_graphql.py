@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from apps.providers.github.simulator import graph
-from apps.providers.linear.simulator import serving
+from apps.providers.adapters.github.simulator import graph
+from apps.providers.adapters.linear.simulator import serving
 from apps.providers.simulation.graphql import Problem, Unreadable, answered, kind_of, schema_of
 
 

@@ -6,10 +6,10 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.db import transaction
 
 from apps.accounts import lifecycle
-from apps.accounts.management.refusing import told_as_sentence
+from apps.accounts.management.errors import told_as_sentence
 from apps.accounts.people import invitations
 from apps.accounts.standard_roles import ADMINISTRATOR
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 
 class Command(BaseCommand):

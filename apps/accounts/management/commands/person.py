@@ -8,10 +8,10 @@ from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from apps.accounts import lifecycle
-from apps.accounts.management.refusing import agreed, organisation_called, told_as_sentence
+from apps.accounts.management.errors import agreed, organisation_called, told_as_sentence
 from apps.accounts.models import Organisation, Person, User
-from apps.accounts.people import erasure, invitations, second_accounts
-from apps.timeline.log import SYSTEM
+from apps.accounts.people import duplicate_accounts, erasure, invitations
+from apps.timeline.audit_log import SYSTEM
 
 
 class Command(BaseCommand):
@@ -53,7 +53,7 @@ class Command(BaseCommand):
     def _tell_apart(self, team: Organisation, *emails: str) -> None:
         one, other = (_person(team, email) for email in emails)
         with told_as_sentence():
-            second_accounts.tell_apart(one, other, by=SYSTEM)
+            duplicate_accounts.tell_apart(one, other, by=SYSTEM)
         self.stdout.write(f"{one.email} and {other.email} count as two people in {team.name} from now on.")
 
     def _erase(self, person: Person, yes: bool) -> None:

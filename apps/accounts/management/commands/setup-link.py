@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandParser
 
 from apps.accounts.sign_in import first_administrator
-from apps.timeline.answers import Refused
+from apps.timeline.exceptions import Refused
 
 
 class Command(BaseCommand):

@@ -5,10 +5,10 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from apps.accounts.access import tokens
-from apps.accounts.management.refusing import organisation_called, told_as_sentence
+from apps.accounts.management.errors import organisation_called, told_as_sentence
 from apps.accounts.models import Person
 from apps.accounts.rest_api.tokens import SCOPES
-from apps.timeline.log import SYSTEM
+from apps.timeline.audit_log import SYSTEM
 
 
 class Command(BaseCommand):

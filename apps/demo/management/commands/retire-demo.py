@@ -6,7 +6,7 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 
 from apps.accounts.models import Organisation, Person
-from apps.accounts.rights import ADMINISTER
+from apps.accounts.permission_codes import ADMINISTER
 from apps.demo import people
 from apps.demo.seed import PASSWORD_FILE, SIGN_INS_FILE
 

@@ -4,13 +4,13 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
 
-from apps.accounts.management.refusing import told_as_sentence
+from apps.accounts.management.errors import told_as_sentence
 from apps.deployments import lifecycle, validation
-from apps.deployments.freezes.by_reach import with_reach
 from apps.deployments.freezes.held_runs import held_by, held_in
 from apps.deployments.freezes.kill_switch import scope_in_words
 from apps.deployments.freezes.lifecycle import freeze_all
-from apps.deployments.management.naming import add_place, person_called, place_called
+from apps.deployments.freezes.shared_accounts import with_reach
+from apps.deployments.management.arguments import add_place, person_called, place_called
 
 
 class Command(BaseCommand):

@@ -5,14 +5,14 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import transaction
 
-from apps.accounts.management.refusing import told_as_sentence
+from apps.accounts.management.errors import told_as_sentence
 from apps.accounts.models import Person
 from apps.approvals.models import Question
 from apps.deployments import lifecycle
 from apps.deployments.freezes.held_runs import consequences
 from apps.deployments.freezes.kill_switch import scope_in_words
 from apps.deployments.freezes.lifting import lift_as_operator
-from apps.deployments.management.naming import Place, add_place, person_called, place_called
+from apps.deployments.management.arguments import Place, add_place, person_called, place_called
 from apps.deployments.models import Freeze
 
 

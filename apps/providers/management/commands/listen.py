@@ -6,7 +6,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from apps.providers.connections.open_lines import keep_lines
+from apps.providers.connections.listeners import keep_lines
 
 
 class Command(BaseCommand):

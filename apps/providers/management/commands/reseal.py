@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from apps.providers.connections import resealing
+from apps.providers.connections import key_rotation
 from apps.providers.connections.credentials import KeysMissing
 
 
@@ -18,8 +18,8 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         """Say what was done and what is left. Exit 1 where something cannot be opened by any key."""
         try:
-            done = resealing.reseal()
-            now = resealing.standing()
+            done = key_rotation.reseal()
+            now = key_rotation.standing()
         except KeysMissing as missing:
             raise CommandError(f"{missing} Nothing was changed.") from None
         self.stdout.write(f"Sealed {done} with the newest key; {now.newest} are sealed with it now.")

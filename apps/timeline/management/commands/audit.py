@@ -13,10 +13,10 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import transaction
 
 from apps.timeline.anchors import signatures
-from apps.timeline.answers import Refused
+from apps.timeline.audit import daily_check, export
+from apps.timeline.audit_log import SYSTEM, record
 from apps.timeline.events import RECORD_EXPORTED
-from apps.timeline.log import SYSTEM, record
-from apps.timeline.record import daily_check, export
+from apps.timeline.exceptions import Refused
 
 Days = tuple[date | None, date | None]  # the first and the last one; None: from the beginning, until now
 

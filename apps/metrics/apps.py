@@ -1,0 +1,15 @@
+"""Registers the app: what can be said of targets."""
+
+from django.apps import AppConfig
+
+
+class MetricsConfig(AppConfig):
+    """The metrics app."""
+
+    name = "apps.metrics"
+    label = "figures"  # stored in table names, content types and the migration history
+    default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        """Make the kinds of events known that the record can hold; nothing else is called back."""
+        from apps.metrics import events  # noqa: F401

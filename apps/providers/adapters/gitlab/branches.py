@@ -1,0 +1,129 @@
+"""Make branches at GitLab: from a tag, as a copy to be kept, or with the state of an earlier commit."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from apps.providers.adapters.gitlab import outcomes, refs, revert_actions
+from apps.providers.adapters.gitlab.client import change, said
+from rollback_portal.sdk.api_client import Denied
+from rollback_portal.sdk.contract import Access, Call, Observation, Outcome, Seen, Sending
+from rollback_portal.sdk.outcomes import dig, refused
+from rollback_portal.sdk.shared.action_handler import Deed, prepared
+from rollback_portal.sdk.shared.escape_mentions import quiet
+
+KEPT = "kept-by-rollback-portal"
+
+
+def kept_name(branch: str, sha: str) -> str:
+    """Return the name of the branch that keeps `branch` as it was at a commit."""
+    return f"{KEPT}/{branch}-{sha[:12]}"
+
+
+def _observe_from(access: Access, call: Call, sending: Sending | None) -> Observation:
+    """Say whether the branch is there and comes from the wanted commit; commits on top of it are work, not drift."""
+    branch, source = call.parameters["branch"], call.parameters["source"]
+    wanted, now = refs.commit_of(access, source), refs.head(access, branch)
+    if not now:
+        text = f"There is no branch {branch} yet; {source} is {wanted[:7]}."
+        return Observation(Seen.OTHER, text, {"branch": "absent", "source": wanted})
+    if refs.comes_from(access, wanted, now):
+        return Observation(Seen.DESIRED, f"{branch} begins at {source} ({wanted[:7]}).", {"branch": now})
+    text = f"{branch} is there already, but at {now[:7]}, which does not come from {source} ({wanted[:7]})."
+    return Observation(Seen.OTHER, text, {"branch": now, "source": wanted})
+
+
+def _apply_from(access: Access, call: Call, sending: Sending) -> Outcome:
+    source = call.parameters["source"]
+    sha = prepared(partial(refs.commit_of, access, source))
+    return make(access, sending, call.parameters["branch"], sha, f"{source} ({sha[:7]})")
+
+
+def _observe_kept(access: Access, call: Call, sending: Sending | None) -> Observation:
+    branch = refs.branch_of(access, call)
+    now = refs.head(access, branch)
+    if not now:
+        raise Denied(f"There is no branch {branch}, so there is nothing to keep.")
+    name = kept_name(branch, now)
+    if refs.head(access, name) == now:
+        return Observation(Seen.DESIRED, f"{branch} as it is now ({now[:7]}) is kept as {name}.", {"head": now})
+    return Observation(Seen.OTHER, f"{branch} as it is now ({now[:7]}) is not kept yet.", {"head": now})
+
+
+def _apply_kept(access: Access, call: Call, sending: Sending) -> Outcome:
+    branch = prepared(partial(refs.branch_of, access, call))
+    now = prepared(partial(refs.head, access, branch))
+    if not now:
+        return refused(f"There is no branch {branch}, so there is nothing to keep. Nothing was changed.")
+    return make(access, sending, kept_name(branch, now), now, f"{branch} ({now[:7]})")
+
+
+def make(access: Access, sending: Sending, branch: str, sha: str, source: str) -> Outcome:
+    """Make a branch; one that is there already is left alone, whatever it points to."""
+    answer = change(access, sending, "POST", "/repository/branches", {"branch": branch, "ref": sha})
+    if answer.status == 400 and "already exists" in said(access, answer).lower():
+        return _exists(access, branch, sha)
+    if not answer.ok:
+        return outcomes.failed(access, answer, f"make the branch {branch} from {source}")
+    body = answer.json()
+    if dig(body, "name") != branch or dig(body, "commit", "id") != sha:
+        return outcomes.unconfirmed(answer, f"the branch {branch} at {sha[:7]}")
+    text = f"GitLab made the branch {branch} from {source}."
+    return outcomes.confirmed(answer, text, evidence={"branch": branch, "sha": sha}, page=dig(body, "web_url"))
+
+
+def _exists(access: Access, branch: str, sha: str) -> Outcome:
+    """Return what "Branch already exists" means: done where it is at our commit, else a person's to decide."""
+    now = prepared(partial(refs.head, access, branch))
+    if now == sha:
+        return outcomes.there(f"The branch {branch} is there already, at {sha[:7]}.", {"branch": branch, "sha": sha})
+    text = f"GitLab has a branch {branch} already, at {now[:7]} and not at {sha[:7]}. It was left as it is."
+    return refused(f"{text} Choose another name, or look what is on it.", needs_operator=True)
+
+
+def _observe_restored(access: Access, call: Call, sending: Sending | None) -> Observation:
+    branch = call.parameters["branch"]
+    commit = refs.commit_of(access, call.parameters["commit"])
+    now = refs.head(access, branch)
+    if not now:
+        text = f"There is no branch {branch} yet; it would have the files of {commit[:7]}."
+        return Observation(Seen.OTHER, text, {"branch": "absent", "commit": commit})
+    if refs.same_files(access, now, commit):
+        return Observation(Seen.DESIRED, f"{branch} has exactly the files of {commit[:7]}.", {"branch": now})
+    text = f"{branch} is there already, at {now[:7]}, with other files than {commit[:7]}."
+    return Observation(Seen.OTHER, text, {"branch": now, "commit": commit})
+
+
+def _apply_restored(access: Access, call: Call, sending: Sending) -> Outcome:
+    """Make the branch and, on top of production's newest commit, one with the earlier files: all in one request."""
+    branch = call.parameters["branch"]
+    commit = prepared(partial(refs.commit_of, access, call.parameters["commit"]))
+    base = prepared(partial(refs.production_branch, access))
+    top = prepared(partial(refs.head, access, base))
+    if not top:
+        return refused(f"There is no branch {base} to build on. Nothing was changed.")
+    if prepared(partial(refs.head, access, branch)):
+        text = f"GitLab has a branch {branch} already, with other files than {commit[:7]}. Nothing was changed."
+        return refused(f"{text} Choose another name.", needs_operator=True)
+    actions = prepared(partial(revert_actions.actions, access, top, commit))
+    if not actions:
+        return refused(f"{base} has exactly the files of {commit[:7]} already. Nothing was changed, nothing has to be.")
+    body = {
+        "branch": branch,
+        "start_sha": top,
+        "commit_message": f"Go back to the state of {commit[:7]}\n\n{quiet(sending.reason)}\n\n{sending.marker}",
+        "actions": actions,
+    }
+    answer = change(access, sending, "POST", "/repository/commits", body)
+    if not answer.ok:
+        return outcomes.failed(access, answer, f"make the branch {branch} with the files of {commit[:7]}")
+    made = answer.json()
+    if not isinstance(sha := dig(made, "id"), str) or top not in (dig(made, "parent_ids") or []):
+        return outcomes.unconfirmed(answer, "the commit")
+    text = f"GitLab made the branch {branch} from {base}, with the files of {commit[:7]}."
+    return outcomes.confirmed(answer, text, evidence={"branch": branch, "sha": sha}, page=dig(made, "web_url"))
+
+
+FROM = Deed(_observe_from, _apply_from)
+KEEP = Deed(_observe_kept, _apply_kept)
+RESTORED = Deed(_observe_restored, _apply_restored)

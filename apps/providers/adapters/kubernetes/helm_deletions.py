@@ -1,0 +1,85 @@
+"""Determine which objects a Helm rollback deletes, and which of those hold data."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from apps.providers.adapters.kubernetes import manifests
+from apps.providers.adapters.kubernetes.actions import DELETES, UNDO_DELETES
+from apps.providers.adapters.kubernetes.manifests import Body, ObjectReader
+from rollback_portal.sdk.api_client import Denied
+from rollback_portal.sdk.contract import Settled
+from rollback_portal.sdk.outcomes import dig
+
+DATA_BY_KIND = {
+    "PersistentVolumeClaim": "the data on its volume",
+    "PersistentVolume": "the data on it",
+    "VolumeSnapshot": "the data in it",
+    "VolumeSnapshotContent": "the data in it",
+    "Namespace": "everything in it, including volumes",
+    "CustomResourceDefinition": "every object of that kind",
+}
+
+
+def removed_objects(cluster: ObjectReader, current: Sequence[Body], target: Sequence[Body]) -> list[Body]:
+    """Return the objects of the `current` manifest that the `target` manifest lacks."""
+    target_keys = {cluster.key(item) for item in target}
+    return [item for item in current if cluster.key(item) not in target_keys]
+
+
+def plan(cluster: ObjectReader, current: Sequence[Body], target: Sequence[Body]) -> Settled:
+    """Return the deletion lists, warnings and data losses for the plan. Raises ProviderError."""
+    deletes, findings, losses = [], [], []
+    for item in removed_objects(cluster, current, target):
+        identifier = cluster.identifier(item)
+        try:
+            live_object = cluster.read(item)
+        except Denied as error:
+            findings.append(("warning", f"{identifier} is not deleted, because its keep policy is unknown: {error}"))
+            continue
+        if live_object is None:
+            continue
+        if manifests.has_keep_policy(live_object):
+            findings.append(("ok", f"{identifier} is kept: it has the annotation {manifests.KEEP}=keep."))
+            continue
+        deletes.append(identifier)
+        caveat = " Its operator may delete data with it." if _is_custom_resource(item) else ""
+        findings.append(("warning", f"This step deletes {identifier}, which the target revision lacks.{caveat}"))
+        if data := _data_in(live_object):
+            losses.append(f"{identifier} is deleted. Expect to lose {data}.")
+    # Nobody accepts a loss for an undo, so it deletes nothing that may hold data.
+    undo_deletes = [
+        cluster.identifier(item)
+        for item in removed_objects(cluster, target, current)
+        if not _data_in(item) and not _is_custom_resource(item)
+    ]
+    lists = {DELETES.name: deletes, UNDO_DELETES.name: undo_deletes}
+    return Settled({name: sorted(items) for name, items in lists.items() if items}, findings, losses)
+
+
+def unapproved(cluster: ObjectReader, removed: Sequence[Body], approved: Sequence[str]) -> list[str]:
+    """Return the objects that Helm might delete but the approved plan does not list. Raises ProviderError."""
+    identifiers = []
+    for item in removed:
+        if cluster.identifier(item) in approved:
+            continue
+        try:
+            live_object = cluster.read(item)
+        except Denied:
+            identifiers.append(cluster.identifier(item))  # it may exist
+            continue
+        if live_object and not manifests.has_keep_policy(live_object):
+            identifiers.append(cluster.identifier(item))
+    return identifiers
+
+
+def _data_in(item: Body) -> str:
+    """Describe the data that is deleted with an object; empty if none is known."""
+    if dig(item, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted") == "Delete":
+        return "the data on the volumes of its pods" if dig(item, "spec", "volumeClaimTemplates") else ""
+    return DATA_BY_KIND.get(manifests.kind_of(item), "")
+
+
+def _is_custom_resource(item: Body) -> bool:
+    group = str(item.get("apiVersion")).rpartition("/")[0]
+    return "." in group and not group.endswith(".k8s.io")

@@ -1,0 +1,101 @@
+"""The adapter contract: what a provider plugin imports. It needs neither Django settings nor a database.
+
+Subclass `Provider`, and implement the capability protocols that apply. Helpers are in the submodules: `outcomes`,
+`http_client`, `webhook_signatures`, `check_support` and `shared`.
+"""
+
+from rollback_portal.sdk.api_client import Api, Denied
+from rollback_portal.sdk.capabilities.backups import Backup, Backups, History
+from rollback_portal.sdk.capabilities.chat import Button, CallingByMail, Conversing, Deed, Message, Profile
+from rollback_portal.sdk.capabilities.discovery import Discovering, Place
+from rollback_portal.sdk.capabilities.hosting import (
+    HostedDeployment,
+    HostedDeployments,
+    Hosting,
+    Live,
+    Pinned,
+    TellingBoth,
+)
+from rollback_portal.sdk.capabilities.inbound_events import Arrival, Listening, Reporting, Tracing
+from rollback_portal.sdk.capabilities.variables import Change, Variable, Variables
+from rollback_portal.sdk.contract import (
+    Access,
+    Action,
+    Airlock,
+    Call,
+    Check,
+    CheckResult,
+    Course,
+    Field,
+    Finding,
+    IdempotencyClass,
+    Observation,
+    Outcome,
+    OutcomeKind,
+    Parameter,
+    Proof,
+    Provider,
+    ProviderError,
+    Reversibility,
+    Risk,
+    Seen,
+    Sending,
+    Settled,
+    Verification,
+    always_permitted,
+)
+from rollback_portal.sdk.webhook_signatures import Hook
+
+__all__ = [
+    "Access",
+    "Action",
+    "Airlock",
+    "Api",
+    "Arrival",
+    "Backup",
+    "Backups",
+    "Button",
+    "Call",
+    "CallingByMail",
+    "Change",
+    "Check",
+    "CheckResult",
+    "Conversing",
+    "Course",
+    "Deed",
+    "Denied",
+    "Discovering",
+    "Field",
+    "Finding",
+    "History",
+    "Hook",
+    "HostedDeployment",
+    "HostedDeployments",
+    "Hosting",
+    "IdempotencyClass",
+    "Listening",
+    "Live",
+    "Message",
+    "Observation",
+    "Outcome",
+    "OutcomeKind",
+    "Parameter",
+    "Pinned",
+    "Place",
+    "Profile",
+    "Proof",
+    "Provider",
+    "ProviderError",
+    "Reporting",
+    "Reversibility",
+    "Risk",
+    "Seen",
+    "Sending",
+    "Settled",
+    "TellingBoth",
+    "Tracing",
+    "Variable",
+    "Variables",
+    "Verification",
+    "always_permitted",
+]
