@@ -60,7 +60,7 @@ def definition_of(revision: Revision) -> Definition:
     return _parsed(revision.content)
 
 
-def catalogue_for(organisation_id: Any, stale: Iterable[str] = ()) -> Catalogue:
+def catalogue_for(organisation_id: Any, stale: Iterable[tuple[str, str]] = ()) -> Catalogue:
     """Return what the installed providers can do and what the organisation has. `stale` as in `Around`.
 
     Three queries, however many people and playbooks there are, and a fourth for texts that this process has not read.

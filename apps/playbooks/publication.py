@@ -37,7 +37,7 @@ class ReasonsMissing(Unacceptable):
 def report_on(revision: Revision) -> Report:
     """Return what the linter finds in a kept revision, in its organisation and today."""
     used = revision.playbook.published_id == revision.pk
-    stale = upkeep.why_stale(revision.playbook) if used else ()
+    stale = upkeep.why_stale(revision.playbook).items() if used else ()
     return report(library.definition_of(revision), library.catalogue_for(revision.organisation_id, stale))
 
 

@@ -55,24 +55,24 @@ def next_review(definition: Definition, read_at: datetime) -> datetime | None:
     return read_at + timedelta(days=days) if days else None
 
 
-def stale(playbook: Playbook, definition: Definition, now: datetime) -> list[str]:
-    """Return in sentences why a playbook may no longer be true; nothing where it is fresh."""
-    found = []
+def stale(playbook: Playbook, definition: Definition, now: datetime) -> dict[str, str]:
+    """Return a message for each overdue interval, keyed by the playbook field that sets the interval."""
+    found = {}
     if playbook.review_due_at and playbook.review_due_at <= now:
-        found.append(f"It should have been read again {_days(now - playbook.review_due_at)}.")
+        found["review_every_days"] = f"It should have been read again {_days(now - playbook.review_due_at)}."
     published_at = playbook.published.published_at if playbook.published else None
     day = next_drill(playbook.last_drilled_at or published_at, definition)
     if day and day < now.date():
         last = playbook.last_drilled_at
         practised = f"was last practised {_days(now - last)}" if last else "was never practised"
-        found.append(f"It {practised}; it should be every {definition.drill_every_days} days.")
+        found["drill_every_days"] = f"It {practised}; it should be every {definition.drill_every_days} days."
     return found
 
 
-def why_stale(playbook: Playbook) -> list[str]:
+def why_stale(playbook: Playbook) -> dict[str, str]:
     """Return why the published revision of a playbook may no longer be true now; nothing for a retired one."""
     if playbook.published is None or playbook.retired_at:
-        return []
+        return {}
     return stale(playbook, library.definition_of(playbook.published), timezone.now())
 
 

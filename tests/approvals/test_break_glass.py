@@ -225,14 +225,14 @@ def test_postgres_counts_an_empty_seat_only_under_the_requesters_own_open_glass(
     for question in marked.values():
         Question.objects.filter(pk=question.pk).update(break_glass=glass)
     assert {name: consume(question) for name, question in marked.items()} == {
-        name: "RG009" if name else "" for name in marked
+        name: "RG018" if name else "" for name in marked
     }
-    assert consume(allowed.ask()) == "RG009"
+    assert consume(allowed.ask()) == "RG018"
     Person.objects.filter(pk=allowed.rae.pk).update(active=False)
-    assert consume(good) == "RG009"
+    assert consume(good) == "RG018"
     Person.objects.filter(pk=allowed.rae.pk).update(active=True)
     change(allowed, glass, ends_at=database_now())
-    assert consume(good) == "RG009"
+    assert consume(good) == "RG018"
 
 
 def test_a_mark_is_never_moved_nor_set_once_it_is_decided(allowed: Any) -> None:

@@ -76,7 +76,7 @@ LOSSES: list[Callable[[Any], Any]] = [
 def test_a_vote_counts_with_what_its_person_has_now(team: Any, agreed: Question, loss: Callable[[Any], Any]) -> None:
     assert consume(agreed) == ""
     loss(team)
-    assert consume(agreed) == "RG009"
+    assert consume(agreed) == "RG018"
     team.ava.refresh_from_db()
     again = team.ask()
     assert not permissions.may_vote(Person.objects.get(pk=team.ava.pk), again, now=database_now())
@@ -122,7 +122,7 @@ def test_a_role_without_the_right_fills_no_seat(team: Any) -> None:
     question = team.ask({"all_of": ["stakeholder"]})
     sam = PersonFactory(organisation=team.organisation, name="Sam", roles=["stakeholder", "founder"])
     cast(question, sam, question.seats.get())
-    assert consume(question) == "RG009"
+    assert consume(question) == "RG018"
     answer = permissions.may_vote(sam, team.ask({"all_of": ["stakeholder"]}), now=database_now())
     assert answer.because == "Stakeholder may not approve or reject here."
 
@@ -134,7 +134,7 @@ def test_another_right_needs_that_right(team: Any, right: str) -> None:
     seat = question.seats.get()
     assert permissions.seat_for(tess, question) is None
     cast(question, tess, seat)
-    assert consume(question) == "RG009"
+    assert consume(question) == "RG018"
     cora = PersonFactory(organisation=team.organisation, name="Cora", roles=["cto"])
     other = team.ask({"any_of": ["technical-lead", "cto"]}, right=right)
     cast(other, cora, other.seats.get())
@@ -159,7 +159,7 @@ def test_a_right_in_one_environment_counts_only_there(team: Any, local: Person, 
     here, elsewhere = team.ask(rule), team.ask(rule, environment=None)
     for question in (here, elsewhere):
         cast(question, local, question.seats.get())
-    assert (consume(here), consume(elsewhere)) == ("", "RG009")
+    assert (consume(here), consume(elsewhere)) == ("", "RG018")
     assert permissions.seat_for(local, team.ask(rule))
     assert not permissions.seat_for(local, team.ask(rule, environment=None))
     assert not permissions.seat_for(local, team.ask(rule, environment=None, service=team.environment.service))
@@ -176,7 +176,7 @@ def test_an_empty_seat_is_for_anybody_with_the_right(team: Any) -> None:
     Role.objects.get(
         organisation=team.organisation, slug="technical-lead"
     ).group.groupobjectpermission_set.all().delete()
-    assert consume(question) == "RG009"
+    assert consume(question) == "RG018"
 
 
 def name_substitute(person: Person, slug: str) -> Substitute:
@@ -189,7 +189,7 @@ def test_a_substitute_counts_only_from_their_time_on(team: Any) -> None:
     name_substitute(team.ada, "founder")
     early = team.ask({"all_of": ["founder"]}, due_minutes=5)
     cast(early, team.ada, early.seats.get())
-    assert consume(early) == "RG009"
+    assert consume(early) == "RG018"
     late = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
     cast(late, team.ada, late.seats.get())
     assert consume(late) == ""
@@ -200,7 +200,7 @@ def test_a_substitute_who_was_crossed_out_no_longer_counts(team: Any) -> None:
     question = team.ask({"all_of": ["founder"]}, due_minutes=0.0001)
     cast(question, team.ada, question.seats.get())
     named.delete()
-    assert consume(question) == "RG009"
+    assert consume(question) == "RG018"
 
 
 def test_a_substitute_waits_for_their_time_and_is_told_when(team: Any) -> None:

@@ -76,11 +76,11 @@ def test_use_brings_the_next_review_forward(published: Playbook) -> None:
 def test_it_says_why_it_is_stale() -> None:
     definition = parse(SMALLEST.replace("approvals:", "drill_every_days: 30\napprovals:", 1))
     playbook = Playbook(review_due_at=NOW - timedelta(days=3), last_drilled_at=NOW - timedelta(days=40))
-    assert upkeep.stale(playbook, definition, NOW) == [
+    assert list(upkeep.stale(playbook, definition, NOW).values()) == [
         "It should have been read again 3 days ago.",
         "It was last practised 40 days ago; it should be every 30 days.",
     ]
-    assert upkeep.stale(Playbook(last_drilled_at=NOW), definition, NOW) == []
+    assert upkeep.stale(Playbook(last_drilled_at=NOW), definition, NOW) == {}
 
 
 def test_a_reader_confirms_it(published: Playbook, rae: Person, ivo: Person) -> None:

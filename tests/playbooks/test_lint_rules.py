@@ -221,7 +221,7 @@ def test_what_is_well_is_left_alone(text: str) -> None:
     ],
 )
 def test_what_the_organisation_lacks_is_found(text: str, code: str, message: str) -> None:
-    stale = ("It should have been read again 10 days ago.",) if "review_every" in text else ()
+    stale = (("review_every_days", "It should have been read again 10 days ago."),) if "review_every" in text else ()
     broken = found(text, Around(playbooks={"half-done": None}, stale=stale))
     assert [(one.code, one.message[: len(message)]) for one in broken] == [(code, message)]
 

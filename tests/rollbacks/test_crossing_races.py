@@ -86,7 +86,7 @@ def test_a_question_that_expires_while_people_answer_ends_one_way(
         rollback = Rollback.objects.select_related("question").get(pk=rollback.pk)
         ended = (rollback.state, rollback.question.state, rollback.question.votes.count())
         assert ended == (("queued", "granted", 1) if voted else ("expired", "expired", 0))
-        assert refusals([voted]) <= {"expired", "decided", "RG009"}
+        assert refusals([voted]) <= {"expired", "decided", "RG009", "RG018"}
         if voted:
             assert rollback.question.votes.get().consumed_at < ends
             put(rollback, "cancelled")

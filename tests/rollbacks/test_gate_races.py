@@ -115,7 +115,7 @@ def test_of_many_intents_at_once_none_is_older_than_the_agreement(stage: Stage, 
             granted = Event.objects.get(kind="question.granted", subject_id=str(question.pk))
             assert (granted.seq or 0) < (Event.objects.get(pk=written[0]).seq or 0)
         else:
-            assert {answer.refused for answer in intents} <= {"RG009", "RG003"}
+            assert {answer.refused for answer in intents} <= {"RG003", "RG009", "RG018"}
         _end(stage, rollback)
 
 

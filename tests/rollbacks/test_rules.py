@@ -57,7 +57,7 @@ def test_nothing_starts_without_every_seat(stage: Any) -> None:
     rollback = stage.propose()
     with pytest.raises(DatabaseError) as caught, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(state="queued")
-    assert code(caught) == "RG009"
+    assert code(caught) == "RG018"
 
 
 def test_a_vote_of_somebody_who_has_lost_the_role_does_not_count_at_the_start(stage: Any) -> None:

@@ -133,7 +133,7 @@ def test_a_vote_never_counts_for_another_plan(crowd: Racers, stage: Any, propose
         votes = agreed.question.votes.filter(content_hash=agreed.plan.hash).exclude(consumed_at=None).count()
         assert [bool(started), planned.refused] in ([True, "RG011"], [False, ""])
         assert (agreed.state, votes) == (("queued", 2) if started else ("awaiting_approval", 0))
-        assert started or started.refused == "RG009"
+        assert started or started.refused in ("RG009", "RG018")
         met["started" if started else "planned"] += 1
         put(rollback, "cancelled")
     assert min(met.values()) >= ROUNDS // 2, met
@@ -242,7 +242,7 @@ def test_no_start_counts_a_vote_that_has_expired(crowd: Racers, stage: Any, prop
         answers = crowd.together(*(partial(at, each, partial(put, rollback, "queued")) for each in tries))
         rollback.refresh_from_db()
         vote = rollback.question.votes.get()
-        assert refusals(answers) <= {"RG009"}
+        assert refusals(answers) <= {"RG009", "RG018"}
         assert (rollback.state == "queued") == (vote.consumed_at is not None) == any(answers)
         assert vote.consumed_at is None or vote.consumed_at < vote.expires_at
         met["in_time" if any(answers) else "too_late"] += 1

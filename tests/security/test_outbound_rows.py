@@ -284,7 +284,7 @@ def test_row_42_nothing_but_the_guarded_modules_opens_connections() -> None:
     assert found == set()
     connecting = {name for name, tree in outside.items() if "psycopg.connect(" in ast.unparse(tree)}
     assert connecting == {DATABASES}
-    assert "outbound.resolve(" in ast.unparse(outside[DATABASES])
+    assert "egress_policy.resolve(" in ast.unparse(outside[DATABASES])
     assert set(re.findall(r"socket\.\w+", ast.unparse(outside[PAIR]))) == {
         "socket.socketpair",
         "socket.socket",

@@ -203,7 +203,7 @@ def playbook_as_json(playbook: Playbook, drafts: Mapping[Any, Revision] | None =
         "last_used_at": playbook.last_used_at,
         "last_drilled_at": playbook.last_drilled_at,
         "review_due_at": playbook.review_due_at,
-        "stale": upkeep.why_stale(playbook),
+        "stale": list(upkeep.why_stale(playbook).values()),
         "retired_at": playbook.retired_at,
         "retired_because": playbook.retired_because,
         "html_url": _address("playbook", playbook.slug),

@@ -44,7 +44,7 @@ class Around:
 
     holders: Mapping[str, frozenset[str]] | None = None
     playbooks: Mapping[str, Definition | None] | None = None
-    stale: tuple[str, ...] = ()
+    stale: tuple[tuple[str, str], ...] = ()  # (field, message)
     rights: Mapping[str, frozenset[str]] | None = None
 
 

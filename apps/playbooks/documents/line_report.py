@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
-LAYOUT = "Layout."
+LAYOUT = "Layout."  # stored with each import and compared when it is displayed, so the wording must not change
 IS_LAYOUT = re.compile(r"[\s|:+=*_-]+|\s*(?:>\s*)?(?:```|~~~)[\w -]*")
 
 

@@ -92,6 +92,5 @@ def _named(definition: Definition) -> Iterator[tuple[str, str]]:
 
 def it_is_fresh(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
     """What is in use has been read and practised as often as it says itself."""
-    for sentence in catalogue.around.stale:
-        field = "drill_every_days" if "practised" in sentence else "review_every_days"
+    for field, sentence in catalogue.around.stale:
         yield warning("stale", field, sentence, "Read it, and say that it is still right or correct it.")

@@ -45,7 +45,7 @@ def _overview_row(one: Playbook, draft: Revision | None, names: dict[str, str]) 
         "playbook": one,
         "draft": draft,
         "definition": definition,
-        "stale": upkeep.why_stale(one),
+        "stale": list(upkeep.why_stale(one).values()),
         "who": as_rows.rules_of(definition, names)[0]["who"] if definition else "",
     }
 
@@ -59,7 +59,7 @@ def playbook(found: Playbook, shown: Revision | None, person: Person) -> dict[st
         "revisions": found.revisions.select_related("created_by", "published_by").defer("content"),
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),
-        "stale": upkeep.why_stale(found),
+        "stale": list(upkeep.why_stale(found).values()),
         **(_contents(found, shown) if shown else {}),
     }
 

@@ -2,9 +2,8 @@
 
 import pkgutil
 
-# Listings keep this order, and where two providers declare the same action for a role, the earlier declaration is the
-# one that playbooks are validated against. Adapters that are not named here follow alphabetically.
-PRECEDENCE = (
+# The order of listings and of the playbook catalogue. Adapters that are not named here follow alphabetically.
+DISPLAY_ORDER = (
     "vercel", "launchdarkly", "upstash", "slack", "pagerduty", "http", "sql", "command", "convex", "stripe", "sentry",
     "prometheus", "posthog", "resend", "alertmanager", "grafana", "datadog", "neon", "statuspage", "github", "cachet",
     "supabase", "clerk", "mux", "lighthouse", "kubernetes", "linear", "gitlab", "jira", "teams", "mail", "twilio",
@@ -14,4 +13,4 @@ PRECEDENCE = (
 def discover_slugs() -> list[str]:
     """Return the slug of every adapter package, without importing any of them."""
     slugs = {module.name for module in pkgutil.iter_modules(__path__) if module.ispkg}
-    return [slug for slug in PRECEDENCE if slug in slugs] + sorted(slugs.difference(PRECEDENCE))
+    return [slug for slug in DISPLAY_ORDER if slug in slugs] + sorted(slugs.difference(DISPLAY_ORDER))
